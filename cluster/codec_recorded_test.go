@@ -83,6 +83,16 @@ func readsAs[Stored, Read any](name string, v Stored, want Read) valueSample {
 	}
 }
 
+// onceStored is for a value that Put refuses, but that 0.16.3 has stored.
+func onceStored[Stored, Read any](name string, v Stored, want Read) valueSample {
+	s := readsAs(name, v, want)
+	s.encode = func() (string, error) {
+		data, err := json.Marshal(v)
+		return string(data), err
+	}
+	return s
+}
+
 type sampleBase struct{ ID uint64 }
 
 type sampleRecord struct {
@@ -129,7 +139,7 @@ var valueSamples = []valueSample{
 	readsSame("nested times", []time.Time{{}, sampleTime}),
 	readsSame[any]("any", map[string]any{"a": []any{nil, true, 1.5, "x"}, "b": map[string]any{}}),
 	readsAs("time with an offset", []time.Time{sampleTime.In(time.FixedZone("", -90*60))}, []string{"2026-02-03T02:35:06.000000007-01:30"}),
-	readsAs("invalid UTF-8 from a method", []sampleText{"a\xff\xc3b"}, []string{"a\ufffd\ufffdb"}),
+	onceStored("invalid UTF-8 from a method", []sampleText{"a\xff\xc3b"}, []string{"a\ufffd\ufffdb"}),
 	readsAs("invalid UTF-8 in raw JSON", json.RawMessage("[\"a\xffb\", \"\\ud800\"]"), []string{"a\ufffdb", "\ufffd"}),
 	readsAs("raw JSON", json.RawMessage(`{ "a": "<\u00e9>" }`), json.RawMessage(`{"a":"\u003c\u00e9\u003e"}`)),
 	readsAs("duplicate names", json.RawMessage(`{"name": "a", "name": "b"}`), sampleRecord{Name: "b"}),

@@ -36,7 +36,7 @@ func (r *request) flags() *flag.FlagSet {
 	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer (default 5s), or to download a map (default 1m)")
 	flags.Func("ttl", "put: `time` after which the key expires; 0 means never (default: keep its TTL)", r.setTTL)
 	flags.Var(onceFlag{&r.valueFile}, "value-file", "put: `file` whose bytes are the value; - is standard input")
-	flags.BoolVar(&r.force, "force", false, "put: store a value that members cannot decode")
+	flags.BoolVar(&r.force, "force", false, "put: store a value that does not fit the members' type")
 	flags.BoolVar(&r.raw, "raw", false, "get: print only the value, byte for byte")
 	flags.BoolVar(&r.json, "json", false, "print JSON")
 	return flags

@@ -52,7 +52,7 @@ func getKey(ctx context.Context, r *request) error {
 	}
 	e, ok := findEntry(entries, key)
 	if !ok {
-		return fmt.Errorf("%q has no key %.300q", name, key)
+		return fmt.Errorf("%q has no key with this name", name) // it can be a secret
 	}
 	if r.raw {
 		_, err := io.WriteString(r.out, e.Value)
@@ -92,7 +92,7 @@ func (r *request) put(m *cluster.Map[string], key, value string) error {
 	if r.ttl != nil {
 		return m.PutTTL(key, value, *r.ttl)
 	}
-	return m.UpdateKeepTTL(key, 0, func(string, bool) (string, error) { return value, nil })
+	return m.Update(key, func(string, bool) (string, error) { return value, nil })
 }
 
 // deleteKey deletes a key. The arguments are those of getKey. An absent key is
@@ -110,7 +110,7 @@ func deleteKey(ctx context.Context, r *request) error {
 	case r.json:
 		return printJSON(r.out, map[string]any{"key": key, "existed": existed})
 	case !existed:
-		fmt.Fprintf(r.notes, "memberlist: %q had no key %.300q\n", name, key)
+		fmt.Fprintf(r.notes, "memberlist: %q had no key with this name\n", name)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func TestMapCommands(t *testing.T) {
 		"maps empty -json":            "[]",
 		"get load a":                  head + "\na a none 7",
 		"get prices tea -json":        `{"key":"tea","value":"250","writer":"a"}`,
-		"get prices te":               `error: "prices" has no key "te"`,
+		"get prices te":               `error: "prices" has no key with this name`,
 		"get price tea":               `error: found no map "price"` + unknown,
 		"put price tea 1":             `error: found no map "price"` + unknown,
 		"delete load a":               `error: found no map "load"` + unknown,
@@ -111,23 +111,38 @@ func TestMemberHasWriteWhenCommandReturns(t *testing.T) {
 	}
 }
 
+func TestForceStoresNull(t *testing.T) {
+	s := startShop(t)
+	out := s.run(t, "put", "-force", "prices", "tea", "null")
+	if n, ok := s.prices.Get("tea"); n != 0 || !ok || !strings.Contains(out, "the type has no null") {
+		t.Errorf("got %d, %v; the command says %q", n, ok, out)
+	}
+}
+
 // The other values of a map say nothing about its type.
 func TestPutAsksForTheType(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ name, value, refusal string }{
-		"no JSON":           {"flags", "False", `member "a" reads "flags" as bool, and the value is not JSON`},
-		"JSON of a string":  {"flags", `"yes"`, "as bool, and cannot decode"},
-		"first key":         {"empty", "one", "the value is not JSON"},
-		"long and no JSON":  {"flags", strings.Repeat("x", admin.MaxData+1), "the value is not JSON"},
-		"binary type":       {"times", "12", "as time.Time, and cannot decode"},
-		"address as text":   {"addrs", "2001:db8::1234:5678", "as netip.Addr, and cannot decode the value: it is text"},
-		"damaged address":   {"addrs", "10.1", "it is text"},
-		"binary address":    {"addrs", "\x0a\x01\x02\x03", ""},
-		"no text form":      {"counts", "12345678", "it is text"},
-		"stored as text":    {"links", "https://shop.example/tea", ""},
-		"JSON":              {"flags", "false", ""},
-		"text after digits": {"names", "Ann", ""},
-		"digits as text":    {"names", "678", ""},
+		"no JSON":            {"flags", "False", `member "a" reads "flags" as bool, and the value is not JSON`},
+		"JSON of a string":   {"flags", `"yes"`, "as bool, and cannot decode"},
+		"first key":          {"empty", "one", "the value is not JSON"},
+		"long and no JSON":   {"flags", strings.Repeat("x", admin.MaxData+1), "the value is not JSON"},
+		"binary type":        {"times", "12", "as time.Time, and cannot decode"},
+		"address as text":    {"addrs", "2001:db8::1234:5678", "as netip.Addr, and cannot decode the value: it is text"},
+		"damaged address":    {"addrs", "10.1", "it is text"},
+		"binary address":     {"addrs", "\x0a\x01\x02\x03", ""},
+		"no text form":       {"counts", "12345678", "it is text"},
+		"stored as text":     {"links", "https://shop.example/tea", ""},
+		"unknown field":      {"rollouts", `{"Precent":75}`, "Precent: the type has no such field"},
+		"known field":        {"rollouts", `{"percent":75}`, ""},
+		"null":               {"flags", "null", "the type has no null"},
+		"null in a field":    {"rollouts", `{"Percent":null}`, "Percent: the type has no null"},
+		"null for a pointer": {"rollouts", "null", ""},
+		"null as text":       {"names", "null", ""},
+		"long and unknown":   {"rollouts", `{"Precent":75}` + strings.Repeat(" ", admin.MaxData), "no such field"},
+		"JSON":               {"flags", "false", ""},
+		"text after digits":  {"names", "Ann", ""},
+		"digits as text":     {"names", "678", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := startShop(t)
@@ -135,6 +150,7 @@ func TestPutAsksForTheType(t *testing.T) {
 			cluster.OpenMap[time.Time](s.node, "times")
 			cluster.OpenMap[netip.Addr](s.node, "addrs")
 			cluster.OpenMap[*url.URL](s.node, "links")
+			cluster.OpenMap[*struct{ Percent int }](s.node, "rollouts")
 			cluster.OpenMap[counter](s.node, "counts")
 			if err := cluster.OpenMap[string](s.node, "names").Put("k", "12345"); err != nil {
 				t.Fatal(err)

@@ -1,0 +1,123 @@
+package codec
+
+// This file compares types with methods for their encoding. What a type's own pair of
+// methods rounds or omits is its business. But it must be called, it must not be that
+// of an embedded field, and JSON must keep its output.
+
+import (
+	"encoding"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"unicode/utf8"
+)
+
+var errInherited = errors.New(`it would be lost, because the struct has the methods of an embedded field; give that field a name, or tag this one json:"-"`)
+
+// compareWithMethods compares a type that has a method for JSON or text.
+func (c *comparison) compareWithMethods(was, is reflect.Value, s *shape) error {
+	isCalled, isTyped := s.encodesByValue || s.encodes && was.CanAddr(), was.Type() == is.Type()
+	switch {
+	case !isCalled && isTyped && s.decodes:
+		mayChange := c.mayChange
+		defer func() { c.mayChange = mayChange }()
+		c.mayChange = true
+		return c.compareData(was, is, s)
+	case !isCalled || isTyped && !s.decodes && !was.CanFloat():
+		return c.compareData(was, is, s)
+	}
+	if err := c.checkOutput(was, isTyped); err != nil {
+		return err
+	}
+	switch {
+	case isTyped && is.IsZero() && !s.mayInherit && isEmptied(was, is):
+		return errLost
+	case isTyped:
+		return compareInherited(was, is)
+	case s.mayInherit:
+		return checkInherited(was)
+	}
+	return nil
+}
+
+// checkOutput returns an error if JSON alters the output of the method that encodes
+// was. It calls the method again only if the whole JSON has a trace of that.
+func (c *comparison) checkOutput(was reflect.Value, isTyped bool) error {
+	if !was.CanInterface() {
+		return nil
+	}
+	if c.scan.hasBadText(c.data) && !isUTF8(was, isTyped) {
+		return errNotUTF8
+	}
+	if !isTyped && c.scan.hasLongNumber(c.data) && hasLongNumber(jsonOf(was)) {
+		return errRounded
+	}
+	return nil
+}
+
+// isUTF8 reports whether the output of a method is valid UTF-8 where it has to be.
+func isUTF8(was reflect.Value, isTyped bool) bool {
+	switch m := receiver(was).(type) {
+	case json.Marshaler:
+		return isTyped || utf8.ValidString(jsonOf(was)) // UnmarshalJSON gets the same bytes
+	case encoding.TextMarshaler:
+		text, _ := m.MarshalText() // it has succeeded for json.Marshal
+		return utf8.Valid(text)
+	}
+	return true
+}
+
+// isEmptied reports whether was has data, and its copy has none. A type's methods may
+// say that was is only another form of the zero value.
+func isEmptied(was, is reflect.Value) bool {
+	if hasData(is) || !hasData(was) || isZeroByMethod(was) {
+		return false
+	}
+	return !shapeOf(was.Type()).encodes || jsonOf(was) != jsonOf(is)
+}
+
+// isZeroByMethod reports whether a type that encodes itself calls v zero, as time.Time
+// does with the zero time in any zone.
+func isZeroByMethod(v reflect.Value) bool {
+	if !shapeOf(pointee(v.Type())).encodes || !v.CanInterface() {
+		return false
+	}
+	z, ok := receiver(v).(interface{ IsZero() bool })
+	return ok && z.IsZero()
+}
+
+// compareInherited compares structs that were copied by their methods. If those belong
+// to an embedded field, the other fields come back empty.
+func compareInherited(was, is reflect.Value) error {
+	s := shapeOf(was.Type())
+	if !s.mayInherit {
+		return nil
+	}
+	for _, f := range s.fields {
+		a, b := was.Field(f.index), is.Field(f.index)
+		var err error
+		if inner := reflect.Indirect(a); f.isInline && inner.IsValid() && reflect.Indirect(b).IsValid() {
+			err = compareInherited(inner, reflect.Indirect(b))
+		}
+		if err == nil && isEmptied(a, b) {
+			err = errInherited
+		}
+		if err != nil {
+			return inField(f.name, err)
+		}
+	}
+	return nil
+}
+
+// checkInherited is compareInherited in an interface, where the copy has no fields to
+// compare. It makes another copy, with the type of was.
+func checkInherited(was reflect.Value) error {
+	_, decoded, err := copyByJSON(was)
+	switch {
+	case err == nil:
+		return compareInherited(was, decoded)
+	case errors.Is(err, errPanic):
+		return locateEmbedded(was, err)
+	}
+	return nil // the method that encodes is not the embedded field's, which could decode its output
+}
