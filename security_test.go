@@ -302,7 +302,7 @@ func printedForms(what any) map[string]string {
 
 // Package fmt calls no methods of unexported fields. With a verb such as %s, it
 // also follows the pointers in them. The documented exceptions are
-// cluster.KeyResult and those of Config.SecretKey.
+// the results of cluster.ListKeys and those of Config.SecretKey.
 func TestPrintedTypesHideKeys(t *testing.T) {
 	for name, setKey := range map[string]func(*Config){
 		"SecretKey": func(conf *Config) { conf.SecretKey = secretKeys[0] },
