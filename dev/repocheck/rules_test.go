@@ -120,6 +120,7 @@ var allowedImports = map[string][]string{
 	"core/join":        {"util/address", "util/errno", "core/readiness", "util/task", "util/text"},
 	"core/outbox":      {"core/swim", "core/wire"},
 	"core/zone":        {"util/hashing"},
+	"cluster/codec":    {"util/text"},
 	"cluster/entries":  {"util/hashing"},
 	"cluster/owners":   {"util/hashing"},
 	"util/certs":       {"util/text"},
