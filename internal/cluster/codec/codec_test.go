@@ -119,6 +119,7 @@ func (l *lower) UnmarshalText(b []byte) error { *l = lower(bytes.ToLower(b)); re
 type (
 	redacted string
 	celsius  float64
+	Label    string
 	renamed  struct{ Name string }
 	computed struct{ Name string }
 	panicky  struct{ Name string }
@@ -126,6 +127,7 @@ type (
 
 func (redacted) MarshalJSON() ([]byte, error)  { return []byte(`"***"`), nil }
 func (c celsius) MarshalJSON() ([]byte, error) { return fmt.Appendf(nil, "%.1f", float64(c)), nil }
+func (l Label) MarshalText() ([]byte, error)   { return []byte(l), nil }
 func (panicky) MarshalJSON() ([]byte, error)   { panic("no") }
 
 func (r renamed) MarshalJSON() ([]byte, error) {
@@ -274,16 +276,25 @@ func TestLossIsRefusedEverywhere(t *testing.T) {
 func TestLossIsRefused(t *testing.T) {
 	link := *parseURL("http://web.test")
 	for want, err := range map[string]error{
-		"User: it would be lost":             marshal(session{at, "ann"}),
-		"session.User: it would be lost":     marshal(&nested{session{at, "ann"}}),
-		"Weight: it would be lost":           marshal(backend{link, 3}),
-		"Users: it would be lost":            marshal(ownJSON{at, []string{"ann"}}), // by MarshalBinary
-		"URL: the struct has the methods":    marshal(struct{ *url.URL }{&link}),
-		"Time: the struct has the methods":   marshal(struct{ *time.Time }{}),
-		"a nil pointer":                      marshal[*time.Time](nil),
-		"Audit.At: it would be lost":         marshal(shadowed{Audit: Audit{At: at}}),
-		"Field: it would come back with":     marshal(in(redacted("secret"))),
-		"Name: it would be lost":             marshal(renamed{"ann"}),
+		"User: it would be lost":           marshal(session{at, "ann"}),
+		"session.User: it would be lost":   marshal(&nested{session{at, "ann"}}),
+		"Weight: it would be lost":         marshal(backend{link, 3}),
+		"Users: it would be lost":          marshal(ownJSON{at, []string{"ann"}}), // by MarshalBinary
+		"URL: the struct has the methods":  marshal(struct{ *url.URL }{&link}),
+		"Time: the struct has the methods": marshal(struct{ *time.Time }{}),
+		"a nil pointer":                    marshal[*time.Time](nil),
+		"Audit.At: it would be lost":       marshal(shadowed{Audit: Audit{At: at}}),
+		"Field: it would come back with":   marshal(in(redacted("secret"))),
+		"Name: it would be lost":           marshal(renamed{"ann"}),
+		"Audit.At: it would be lost: JSON": marshal[any](shadowed{Audit: Audit{At: at}, At: "noon"}),
+		"Note: it would be lost": marshal[any](struct {
+			slog.Level
+			Note string
+		}{slog.LevelWarn, "a"}),
+		"Place: it would be lost": marshal[any](struct {
+			Label
+			Place string
+		}{"a", "b"}),
 		"two keys would come back as one":    marshal(map[lower]int{"A": 1, "a": 1}),
 		`["EXAMPLET..."].User: it would be`:  marshal(map[string]session{"EXAMPLETOKENOFASESSION2345": {at, "ann"}}),
 		`["EXAMPLET..."]: a []byte in an`:    marshal(map[string]any{"EXAMPLETOKENOFASESSION2345": []byte{1}}),
@@ -334,6 +345,7 @@ func TestHarmlessValuesAreAccepted(t *testing.T) {
 			Map  map[string]int `json:",omitempty"`
 			Log  *slog.Logger   `json:"-"`
 		}{[]int{}, time.Time{}.In(zone), new(time.Time), map[string]int{}, slog.Default()}),
+		"a zero beside its namesake": everywhere(shadowed{At: "noon"}),
 		"tags": everywhere(struct {
 			Dash  int    `json:"-,"`
 			ID    uint64 `json:"id,string"`

@@ -34,6 +34,8 @@ type comparison struct {
 	// may change a field, for example to lower case, but must not empty it.
 	mayChange bool
 
+	isSecondCopy bool // see checkNamesakes; further copies would take exponential time
+
 	key reflect.Value // saves an allocation for each key of a map
 }
 
@@ -136,12 +138,31 @@ func (c *comparison) compareStructs(was, is reflect.Value, s *shape) error {
 	if s.isOpaque {
 		return compareOpaque(was, is, s)
 	}
+	if s.hasNamesakes && is.Kind() == reflect.Map && !c.isSecondCopy {
+		if err := checkNamesakes(was, s); err != nil {
+			return err
+		}
+	}
 	for _, f := range s.fields {
 		if err := c.compareField(was.Field(f.index), is, f); err != nil {
 			return inField(f.name, err)
 		}
 	}
 	return nil
+}
+
+// checkNamesakes is for a struct in an interface. Only a second copy, with the struct's
+// type, shows which of two fields with the same name JSON has kept.
+func checkNamesakes(was reflect.Value, s *shape) error {
+	if !was.CanInterface() {
+		return nil // it is embedded, so the outer struct was checked
+	}
+	data, decoded, err := copyByJSON(was)
+	if err != nil {
+		return nil // no reader decodes this type
+	}
+	second := comparison{data: data, isSecondCopy: true}
+	return second.compareStructs(was, decoded, s)
 }
 
 // compareOpaque compares structs of which JSON has no field.

@@ -112,12 +112,20 @@ func compareInherited(was, is reflect.Value) error {
 // checkInherited is compareInherited in an interface, where the copy has no fields to
 // compare. It makes another copy, with the type of was.
 func checkInherited(was reflect.Value) error {
-	_, decoded, err := copyByJSON(was)
+	data, decoded, err := copyByJSON(was)
 	switch {
 	case err == nil:
 		return compareInherited(was, decoded)
 	case errors.Is(err, errPanic):
 		return locateEmbedded(was, err)
 	}
-	return nil // the method that encodes is not the embedded field's, which could decode its output
+	// No method decodes the struct, so only its JSON tells whose method has encoded it.
+	for f, embedded := range was.Fields() {
+		if f.Anonymous && jsonOf(embedded) == data {
+			decoded.SetZero()
+			decoded.Field(f.Index[0]).Set(embedded)
+			return compareInherited(was, decoded)
+		}
+	}
+	return nil
 }

@@ -32,6 +32,8 @@ type shape struct {
 	// beside other fields. Package reflect cannot tell whether the struct has
 	// methods of its own, or has inherited some that omit the other fields.
 	mayInherit bool
+
+	hasNamesakes bool // two fields have the same name in JSON, also in embedded structs
 }
 
 // field is a field of a struct.
@@ -58,6 +60,9 @@ func shapeOf(t reflect.Type) *shape {
 	if t.Kind() == reflect.Struct && !isLock(t) {
 		s.fields, s.isOpaque = dataFields(t)
 		s.mayInherit = mayInherit(t, nil)
+		keys := keysOf(t)
+		slices.Sort(keys)
+		s.hasNamesakes = len(slices.Compact(keys)) < len(keys)
 	}
 	shapes.Store(t, s)
 	return s
@@ -114,6 +119,19 @@ func newField(t reflect.Type, f reflect.StructField) field {
 		isInline: f.Anonymous && tag[0] == "" && pointee(f.Type).Kind() == reflect.Struct && !embeds(pointee(f.Type), t),
 		isQuoted: slices.Contains(tag[1:], "string"),
 	}
+}
+
+// keysOf returns the names in JSON of a struct's fields, and of those that it embeds.
+func keysOf(t reflect.Type) (keys []string) {
+	fields, _ := dataFields(t)
+	for _, f := range fields {
+		if f.isInline {
+			keys = append(keys, keysOf(pointee(t.Field(f.index).Type))...)
+		} else {
+			keys = append(keys, f.key)
+		}
+	}
+	return keys
 }
 
 // embeds reports whether a struct embeds t at any depth. JSON follows no such cycle.
