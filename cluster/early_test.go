@@ -29,6 +29,14 @@ func (c *testCluster) wantIgnored(m *Map[price], want ...string) {
 	}
 }
 
+// increment adds a cent to a price.
+func (c *testCluster) increment(m *Map[price], key string) {
+	c.t.Helper()
+	if err := m.Update(key, func(old price, _ bool) (price, error) { return price{old.Cents + 1}, nil }); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
 // TestPutBeforeStart puts values before Start. They must stay on the first node.
 // On other nodes they must fill only the keys without a value, even if the clock
 // of the node that joins is ahead.
@@ -75,8 +83,7 @@ func (c *testCluster) startWithDefaults(name string, keys ...string) []*Map[pric
 }
 
 // TestMapOpenedLate opens a map on a running node and changes it immediately.
-// The values of the other members must stay. A deletion that the node makes
-// before it has a value must not delete the value.
+// Each change must take effect, and an Update must see the value of the others.
 func TestMapOpenedLate(t *testing.T) {
 	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
@@ -90,18 +97,13 @@ func TestMapOpenedLate(t *testing.T) {
 			n.clock.start = n.clock.start.Add(-time.Second) // the clocks need not agree
 			n.mu.Unlock()
 			late := openMaps([]*Node{n})[0]
-			if err := late.Update("tea", func(old price, ok bool) (price, error) { return price{old.Cents + 1}, nil }); err != nil {
-				t.Fatal(err)
-			}
+			c.increment(late, "tea")
 			c.put(late, "milk", 1)
-			if err := late.Delete("milk"); err != nil {
-				t.Fatal(err)
-			}
-			c.wantIgnored(late, "milk", "tea")
+			c.wantIgnored(late)
 			maps = append(maps, late)
 		}
-		c.waitForValue(10*time.Second, maps, "tea", 250)
-		c.waitForValue(10*time.Second, maps, "milk", 100)
+		c.waitForValue(10*time.Second, maps, "tea", 252)
+		c.waitForValue(10*time.Second, maps, "milk", 1)
 	})
 }
 
@@ -134,7 +136,7 @@ func TestPutAfterRestart(t *testing.T) {
 }
 
 // TestMapOpenedDuringMerge opens a map on a member when another cluster, which has
-// the map, has just joined. A Put must not replace the value of that cluster.
+// the map, has just joined. An Update must see the value of that cluster.
 func TestMapOpenedDuringMerge(t *testing.T) {
 	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
@@ -149,9 +151,8 @@ func TestMapOpenedDuringMerge(t *testing.T) {
 			t.Fatal(err)
 		}
 		maps = append(maps, openMaps(c.nodes[:1])...)
-		c.put(maps[1], "tea", 1)
-		c.wantIgnored(maps[1], "tea")
-		c.waitForValue(10*time.Second, maps, "tea", 250)
+		c.increment(maps[1], "tea")
+		c.waitForValue(10*time.Second, maps, "tea", 251)
 	})
 }
 
@@ -164,7 +165,7 @@ func TestOnlyMemberWithMap(t *testing.T) {
 		first := openMaps(c.nodes[:1])
 		c.wantIgnored(first[0])
 		c.put(first[0], "tea", 250)
-		if v, _ := first[0].stored("tea"); v.Version < uint64(time.Now().Add(-time.Hour).UnixMicro()) {
+		if v := c.nodes[0].Inspect(1)[0].Entries[0]; v.Version < uint64(time.Now().Add(-time.Hour).UnixMicro()) {
 			t.Errorf("the version %d is lower than the clock", v.Version)
 		}
 	})
@@ -374,7 +375,7 @@ func TestAllMembersAreNew(t *testing.T) {
 }
 
 // TestOpenOnIdleMember opens maps on a member that has been idle for 15 seconds, and
-// changes them immediately. The values of the other member must stay.
+// changes them immediately. The changes must see the values of the other member.
 func TestOpenOnIdleMember(t *testing.T) {
 	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
@@ -392,8 +393,8 @@ func TestOpenOnIdleMember(t *testing.T) {
 			n.clock.start = n.clock.start.Add(-15 * time.Second) // as if it had received nothing meanwhile
 			n.mu.Unlock()
 			late := open(i, 1)
-			c.put(late, "tea", 1)
-			c.wantIgnored(late, "tea")
+			c.increment(late, "tea")
+			c.waitForValue(0, []*Map[price]{late}, "tea", 251)
 		}
 	})
 }

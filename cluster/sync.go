@@ -19,23 +19,23 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 
 // Sync waits until all changes that this node has made before the call are
 // durable: on its disk, if Options.Dir is set, and on another member, if one has
-// the map or topic open. An overwritten change counts as durable if the newer one
-// is.
+// the map or topic open. If none has a map that was opened after Start, one is asked
+// to keep it, and Sync returns ErrNotConfirmed if none has room. An overwritten
+// change counts as durable if the newer one is.
 //
-// Without Options.Dir, a node that has lost its network holds the only copy. So
-// Sync returns ErrNotConfirmed if no member with the map or topic is left, and
-// one has become unreachable within the past 5 minutes. Members do not count if
-// they have left, were closing or were removed, or if their process is known to
-// have exited. That takes the end of the watch streams (see
-// Config.DisableFastCrashDetection) and a refused connection. A firewall that
-// rejects traffic does not suffice. Nor does a proxy that closes connections.
-// So a last survivor behind a sidecar, or without watch streams, gets the error,
-// too.
+// A node that has lost its network holds the only copy. So Sync returns
+// ErrNotConfirmed if no member is left to confirm a change, and one that could is
+// unreachable. That ends when the member returns or is removed with
+// Memberlist.ForceRemove. It also ends after 5 minutes, unless this node is alone,
+// or reaches less than half of the members. Members do not count if they have left
+// or were closing, or if their process is known to have exited. That takes the end
+// of the watch streams (see Config.DisableFastCrashDetection) and a refused
+// connection. A firewall that rejects traffic does not suffice. Nor does a proxy
+// that closes connections. So a last survivor behind a sidecar, or without watch
+// streams, gets the error, too.
 //
-// With Options.Dir, Sync returns nil on a node that is cut off, although only
-// its own disk has the changes. It returns ErrNotConfirmed only if the node has
-// called Run for shards with a quorum, and reaches no majority of their voters:
-// the shards start elsewhere.
+// With Options.Dir, the changes are on the disk even if Sync returns
+// ErrNotConfirmed.
 //
 // A visitor confirms no changes. Without Options.Dir, its own Sync returns
 // ErrNotConfirmed if no member has the map open.
@@ -60,10 +60,15 @@ func (n *Node) Sync(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode
 	}
-	if err := n.replicate(ctx); err != nil {
+	err := n.replicate(ctx)
+	if err != nil && !errors.Is(err, ErrNotConfirmed) {
 		return err
 	}
-	return n.syncDisk(ctx) // last, because drafts have their final form only now
+	notStored := n.syncDisk(ctx) // last, because drafts have their final form only now
+	if err != nil && notStored != nil {
+		return fmt.Errorf("%w; %w", err, notStored)
+	}
+	return cmp.Or(err, notStored)
 }
 
 // replicate waits until other members have the changes so far.
@@ -156,10 +161,23 @@ func (n *Node) awaitAny(ctx context.Context, ticket *replica.Ticket) error {
 		return err
 	case !isOver:
 		return memberlist.ErrLeft
-	case n.opts.Dir != "" && !n.serving.group.IsCutOff():
-		return nil
 	}
-	return cmp.Or(n.checkReached(ctx, ticket), n.checkVisitor(ticket))
+	return cmp.Or(n.checkReached(ctx, ticket), n.checkVisitor(ticket), n.checkKept(ticket, false))
+}
+
+// checkKept returns an error if no member has taken a map that was opened after
+// Start, although one remains. Members of 0.16.3 cannot, which is an error only if
+// the last copy is about to be lost.
+func (n *Node) checkKept(ticket *replica.Ticket, isLastChance bool) error {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	switch space, isFull := n.store.Unkept(ticket); {
+	case isFull:
+		return fmt.Errorf("%w of %q: no member has taken the map: if they lack room, raise Options.MaxBytes or add a member", ErrNotConfirmed, space.Name)
+	case space != nil && isLastChance:
+		return fmt.Errorf("%w of %q: the other members run a release that keeps only the maps that they open", ErrNotConfirmed, space.Name)
+	}
+	return nil
 }
 
 // checkVisitor returns an error if changes of a map would leave with a visitor.
@@ -178,7 +196,7 @@ func (n *Node) checkVisitor(ticket *replica.Ticket) error {
 }
 
 // checkReached returns an error if changes of a ticket are only on this node,
-// because it is cut off from the other members that have their space.
+// because it is cut off from the members that could confirm them.
 func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
 	n.mu.RLock()
 	space, holders := n.store.Unreached(ticket)
@@ -186,7 +204,14 @@ func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
 	if space == nil || n.haveAllExited(ctx, holders) {
 		return nil
 	}
-	return fmt.Errorf("%w of %q: %s has become unreachable", ErrNotConfirmed, space.Name, holders[0])
+	return fmt.Errorf("%w of %q: the members that could are %s", ErrNotConfirmed, space.Name, n.adviseOnUnreachable(holders))
+}
+
+// adviseOnUnreachable returns the end of an error that lasts while some members are
+// unreachable.
+func (n *Node) adviseOnUnreachable(names []string) string {
+	return fmt.Sprintf("unreachable: %s. Wait until they return. If they are gone for good, "+
+		`remove them with Memberlist.ForceRemove or "memberlist remove"`, someNames(names))
 }
 
 // hasLeft reports whether this node is no member, so that nobody answers it. n.mu
@@ -221,30 +246,40 @@ const flushTimeout = time.Second
 // handOver passes the data of a closing node to another member. It returns an
 // error if changes of this node are not confirmed.
 func (n *Node) handOver(list *memberlist.Memberlist) error {
-	var own, all *replica.Ticket
+	var own, late, all *replica.Ticket
 	isMember := false
 	n.updateStore(func(store *replica.Member, t replica.Time) {
-		own, all = store.Close(t)
+		own, late, all = store.Close(t)
 		isMember = !n.hasLeft() && !isClosed(list.Done())
 	})
 	defer n.release(own)
+	defer n.release(late)
 	defer n.release(all)
 	if isMember {
-		if n.awaitTicket(own, n.store.Progress, n.opts.LeaveTimeout) {
+		if n.awaitTicket(own, n.store.Progress, n.opts.LeaveTimeout) && n.awaitTicket(late, n.store.Progress, n.opts.LeaveTimeout) {
 			n.awaitTicket(all, n.store.Progress, flushTimeout)
 		}
 		n.flush()
 	}
+	if err := cmp.Or(n.checkHandedOver(own, isMember), n.checkReached(n.stopping, own)); err != nil || !isMember {
+		return err
+	}
+	return n.checkHandedOver(late, isMember)
+}
+
+// checkHandedOver returns an error if members remain, but have not confirmed the
+// ticket of a closing node.
+func (n *Node) checkHandedOver(ticket *replica.Ticket, isMember bool) error {
 	n.mu.Lock()
-	space, awaited := own.Waiting(), n.store.Awaited(own)
+	space, awaited := ticket.Waiting(), n.store.Awaited(ticket)
 	n.mu.Unlock()
-	if space != nil && (!isMember || len(awaited) == 0 || !n.haveAllExited(n.stopping, awaited)) {
+	switch {
+	case space == nil:
+		return n.checkKept(ticket, n.opts.Dir == "")
+	case !isMember || len(awaited) == 0 || !n.haveAllExited(n.stopping, awaited):
 		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
 	}
-	if n.opts.Dir != "" {
-		return nil
-	}
-	return n.checkReached(n.stopping, own)
+	return nil
 }
 
 // awaitTicket reports whether the changes of a ticket were confirmed before the

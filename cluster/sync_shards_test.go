@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -42,6 +43,9 @@ func withWriter(t *testing.T, test func(*testing.T, *fleet, writer)) {
 				w.jobs = cluster.OpenShards(w.Node, "jobs", 1, cluster.WithQuorum([]string{"n0", "n1", "n2"}, voterLease))
 				cluster.OpenMap[int](w.Node, "counts")
 				cluster.OpenTopic[int](w.Node, "events")
+				if name != "n2" {
+					cluster.OpenMap[int](w.Node, "pair")
+				}
 				if name == "n0" || name == "owner" {
 					cluster.OpenMap[int](w.Node, "local")
 				}
@@ -131,20 +135,36 @@ func TestFirstSyncAfterVotersHaveClosed(t *testing.T) {
 func TestSyncWhenOneOfTwoVotersWithMapCrashes(t *testing.T) {
 	t.Parallel()
 	withWriter(t, func(t *testing.T, f *fleet, w writer) {
-		openOn := func(voter string) {
-			cluster.OpenMap[int](f.get(voter).Node, "local")
-			time.Sleep(2 * time.Second)
-			if err := w.write(w.shard, "local"); err != nil {
-				t.Fatalf("with the map on n0 and %s: %v", voter, err)
-			}
+		if err := w.write(w.shard, "pair"); err != nil {
+			t.Fatalf("with the map on n0 and n1: %v", err)
 		}
-		openOn("n1")
 		f.crash(f.get("n1"))
 		begun := time.Now()
-		if err := w.write(w.shard, "local"); !errors.Is(err, cluster.ErrNotConfirmed) || time.Since(begun) > voterLease {
+		if err := w.write(w.shard, "pair"); !errors.Is(err, cluster.ErrNotConfirmed) || time.Since(begun) > voterLease {
 			t.Errorf("got %v after %v, want ErrNotConfirmed within a lease", err, time.Since(begun))
 		}
-		openOn("n2")
+		cluster.OpenMap[int](f.get("n2").Node, "pair")
+		time.Sleep(2 * time.Second)
+		if err := w.write(w.shard, "pair"); err != nil {
+			t.Errorf("with the map on n0 and n2: %v", err)
+		}
+	})
+}
+
+// Only the owner opens the map, after Start. The voters keep it for the owner.
+func TestVotersKeepLateMap(t *testing.T) {
+	t.Parallel()
+	withWriter(t, func(t *testing.T, f *fleet, w writer) {
+		f.crash(f.get("n1"))
+		if err := w.write(w.shard, "tenant"); err != nil {
+			t.Fatal(err)
+		}
+		for _, voter := range []string{"n0", "n2"} {
+			hasWrite := func(s cluster.SpaceInfo) bool { return s.Name == "tenant" && s.Len == 1 }
+			if !slices.ContainsFunc(f.get(voter).Inspect(0), hasWrite) {
+				t.Errorf("Sync has returned, but the voter %s lacks the write", voter)
+			}
+		}
 	})
 }
 

@@ -79,7 +79,7 @@ func TestSyncErrors(t *testing.T) {
 }
 
 // A job loses the only other member, and then puts a key. That is an error only
-// if the key would be lost although the other member may still run.
+// if the other member may still run.
 func TestChangesOfNodeThatIsAlone(t *testing.T) {
 	t.Parallel()
 	cutOff := func(c *testCluster) { c.net.Partition([]string{"job"}) }
@@ -91,8 +91,8 @@ func TestChangesOfNodeThatIsAlone(t *testing.T) {
 	}{
 		"just cut off":          {lose: cutOff, after: 3 * time.Second, want: ErrNotConfirmed},
 		"cut off for minutes":   {lose: cutOff, after: 4 * time.Minute, want: ErrNotConfirmed},
-		"cut off for long":      {lose: cutOff, after: 6 * time.Minute},
-		"cut off with a folder": {opts: Options{Dir: t.TempDir()}, lose: cutOff, after: time.Minute},
+		"cut off for long":      {lose: cutOff, after: time.Hour, want: ErrNotConfirmed},
+		"cut off with a folder": {opts: Options{Dir: t.TempDir()}, lose: cutOff, after: time.Minute, want: ErrNotConfirmed},
 		"the other has closed":  {lose: func(c *testCluster) { _ = c.nodes[0].Close() }},
 		"the other has ended":   {lose: func(c *testCluster) { c.kill("n0") }},
 		"the other has crashed": {lose: func(c *testCluster) { c.crash("n0") }},
@@ -194,8 +194,10 @@ func TestCloseJustAfterOthersHaveEnded(t *testing.T) {
 // A node that is cut off loses nothing that was confirmed, or that only it has.
 func TestCutOffNodeWithoutChangesForOthers(t *testing.T) {
 	t.Parallel()
-	run(t, 2, func(t *testing.T, c *testCluster) {
-		n := c.nodes[1]
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		n := c.new("n1")
+		private := OpenMap[price](n, "private")
+		c.add(n)
 		c.put(openMaps(c.nodes)[1], "tea", 250)
 		time.Sleep(time.Second)
 		if err := n.Sync(t.Context()); err != nil {
@@ -203,7 +205,7 @@ func TestCutOffNodeWithoutChangesForOthers(t *testing.T) {
 		}
 		c.net.Partition([]string{"n1"})
 		time.Sleep(time.Minute)
-		c.put(OpenMap[price](n, "private"), "milk", 100)
+		c.put(private, "milk", 100)
 		if err := errors.Join(n.Sync(t.Context()), n.Close()); err != nil {
 			t.Error(err)
 		}

@@ -11,6 +11,11 @@ type StoreInfo struct {
 	TombstoneBytes int // deleted keys of maps
 	EvictableBytes int // the part of TombstoneBytes that gives way to new entries
 
+	// KeptBytes is the memory of the maps that the node stores for other members:
+	// see SpaceInfo.Kept. It is not a part of the sizes above, and may reach twice
+	// MaxBytes. From one and a half times MaxBytes on, the node takes no further map.
+	KeptBytes int
+
 	// TombstoneRetention is how long tombstones are kept. It is less than
 	// Options.TombstoneTTL if tombstones were evicted. Restoring an older
 	// backup can then bring deleted keys back.
@@ -28,6 +33,6 @@ func (n *Node) InspectStore() StoreInfo {
 	u := n.store.Usage()
 	return StoreInfo{
 		MaxBytes: n.opts.MaxBytes, LiveBytes: u.Live, TombstoneBytes: u.Tombstones, EvictableBytes: u.Evictable,
-		TombstoneRetention: u.Retention,
+		KeptBytes: u.Kept, TombstoneRetention: u.Retention,
 	}
 }

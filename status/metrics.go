@@ -146,10 +146,15 @@ func clusterMetrics(node *cluster.Node) []Metric {
 	}
 	keys := gauge("memberlist_shared_keys", "Number of keys in open maps, and of recent messages in open topics.", "kind")
 	size := gauge("memberlist_shared_bytes", "Size of the keys and values in open maps and topics.", "kind")
+	kept := gauge("memberlist_kept_maps", "Number of maps that this node stores for other members.").plus(0)
 	for _, s := range node.Inspect(0) {
-		keys, size = keys.plus(float64(s.Len), s.Kind), size.plus(float64(s.Bytes), s.Kind)
+		if s.Kept {
+			kept = kept.plus(1)
+		} else {
+			keys, size = keys.plus(float64(s.Len), s.Kind), size.plus(float64(s.Bytes), s.Kind)
+		}
 	}
-	return []Metric{members, keys, size, gauge("memberlist_cluster_serves", "1 if this node takes work.").plus(oneIf(node.Self().Serves))}
+	return []Metric{members, keys, size, kept, gauge("memberlist_cluster_serves", "1 if this node takes work.").plus(oneIf(node.Self().Serves))}
 }
 
 // storeMetrics count bytes as Options.MaxBytes does.
@@ -159,6 +164,7 @@ func storeMetrics(s cluster.StoreInfo) []Metric {
 		gauge("memberlist_store_live_bytes", "Memory of values and topic messages.").plus(float64(s.LiveBytes)),
 		gauge("memberlist_store_tombstone_bytes", "Memory of the tombstones of deleted keys.").plus(float64(s.TombstoneBytes)),
 		gauge("memberlist_store_evictable_bytes", "Memory of the tombstones that give way when the store is full.").plus(float64(s.EvictableBytes)),
+		gauge("memberlist_store_kept_bytes", "Memory of the maps that this node stores for other members.").plus(float64(s.KeptBytes)),
 		gauge("memberlist_store_tombstone_retention_seconds", "Time for which deletes are remembered.").plus(s.TombstoneRetention.Seconds()),
 	}
 }

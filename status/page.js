@@ -331,7 +331,7 @@ const size = n => n < 1024 ? n + " B" : n < 1 << 20 ? (n / 1024).toFixed(1) + " 
 function store(s) {
   $("store").hidden = !s;
   if (s) text($("usage"), [`${size(s.live)} live`, `${size(s.tombstones)} of tombstones` + (s.tombstones ? ` (${size(s.evictable)} evictable)` : ""),
-    `limit ${size(s.limit)}`, `deletes are remembered for ${span(Math.floor(s.retention / 1e6))}`].join(" · "));
+    `limit ${size(s.limit)}`, ...(s.kept ? [`${size(s.kept)} kept for other members`] : []), `deletes are remembered for ${span(Math.floor(s.retention / 1e6))}`].join(" · "));
 }
 
 // backlog shows the lengths of the application's queues.

@@ -42,6 +42,9 @@ type spaceRow struct {
 func spaceRows(node *cluster.Node) []spaceRow {
 	rows := []spaceRow{}
 	for _, s := range node.Inspect(0) { // 0: without entries
+		if s.Kept {
+			s.Kind = "kept map"
+		}
 		rows = append(rows, spaceRow{s.Kind, text.Printable(s.Name), s.Len, s.Bytes})
 	}
 	return rows

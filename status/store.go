@@ -8,6 +8,7 @@ type store struct {
 	Live       int   `json:"live"`
 	Tombstones int   `json:"tombstones"`
 	Evictable  int   `json:"evictable"`
+	Kept       int   `json:"kept"`
 	Retention  int64 `json:"retention"` // in microseconds
 }
 
@@ -16,6 +17,6 @@ func storeOf(node *cluster.Node) *store {
 	s := node.InspectStore()
 	return &store{
 		Limit: s.MaxBytes, Live: s.LiveBytes, Tombstones: s.TombstoneBytes, Evictable: s.EvictableBytes,
-		Retention: s.TombstoneRetention.Microseconds(),
+		Kept: s.KeptBytes, Retention: s.TombstoneRetention.Microseconds(),
 	}
 }

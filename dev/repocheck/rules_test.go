@@ -112,7 +112,7 @@ var allowedImports = map[string][]string{
 	"cluster/spread":   {"util/recent", "cluster/entries", "cluster/format"},
 	"cluster/repair":   {"cluster/entries", "cluster/format"},
 	"cluster/peers":    {"cluster/format"},
-	"cluster/handover": {"cluster/entries", "cluster/format", "cluster/peers", "cluster/repair"},
+	"cluster/handover": {"util/hashing", "cluster/entries", "cluster/format", "cluster/peers", "cluster/repair"},
 	"cluster/eviction": {"cluster/entries", "cluster/format"},
 	"cluster/replica":  {"core/gossip", "util/hashing", "cluster/entries", "cluster/eviction", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
 	"cluster/shards":   {"util/hashing", "cluster/field", "cluster/owners"},

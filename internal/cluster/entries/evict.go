@@ -136,13 +136,22 @@ func (s *Store) Evict(horizon time.Duration) {
 			s.evicted.pending = append(s.evicted.pending, d)
 		}
 	}
-	s.evictDownTo(min(s.MaxBytes, s.Used()-evictionStep))
+	before := s.Size()
+	s.evictWhile(func() bool { return s.Used() > s.MaxBytes || s.Size() > before-evictionStep })
+}
+
+// evictStep removes the next evictionStep of the pending tombstones.
+func (s *Store) evictStep() {
+	before := s.Size()
+	s.evictWhile(func() bool { return s.Size() > before-evictionStep })
 }
 
 // evictDownTo removes pending tombstones while Used is above limit.
-func (s *Store) evictDownTo(limit int) {
+func (s *Store) evictDownTo(limit int) { s.evictWhile(func() bool { return s.Used() > limit }) }
+
+func (s *Store) evictWhile(isNeeded func() bool) {
 	pending := s.evicted.pending
-	for ; len(pending) > 0 && s.Used() > limit; pending = pending[1:] {
+	for ; len(pending) > 0 && isNeeded(); pending = pending[1:] {
 		if d := pending[0]; !d.entry.Replaced {
 			s.forgetEarly(d.owner, d.entry)
 		}

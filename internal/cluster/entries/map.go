@@ -20,6 +20,7 @@ type Map struct {
 	ignored   map[string]struct{} // keys of own drafts and weak changes that have lost
 	forgotten uint64              // highest version of a deletion that any member has forgotten
 	topic     topicState
+	isKept    bool // see Store.SetKept
 
 	values, bytes int     // number of keys that the application sees, and their size with the values
 	first         preview // the lowest of these keys

@@ -53,7 +53,7 @@ func (s *Store) Advance(t Time, isAnyoneAbsent bool) {
 	s.now, s.wall = t.Now, t.Wall
 	s.isAnyoneAbsent = isAnyoneAbsent
 	s.expire()
-	s.evictDownTo(s.Used() - evictionStep)
+	s.evictStep()
 }
 
 // Next returns when Advance must be called next, or Never.

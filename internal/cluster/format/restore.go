@@ -1,6 +1,8 @@
 package format
 
 import (
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
@@ -10,9 +12,10 @@ import (
 type Restorer struct {
 	Running time.Duration // of the latest record
 	Wall    uint64        // of the latest record
-	// Maps, Names and Forgotten are by the identifiers of the maps.
+	// Maps, Names, Late and Forgotten are by the identifiers of the maps.
 	Maps  map[uint32]*StoredMap
 	Names map[uint32]string
+	Late  map[uint32]bool
 
 	HasOrigin  bool          // false if a version before 0.1.0 has written the records
 	Age        Age           // of the latest record of originID
@@ -93,10 +96,21 @@ func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	r.Annotation = decodeAnnotation(r.Annotation, annotation)
 }
 
-// Name adds the name of a map. Records contain only its hash.
+// latePrefix is longer than any name of a map, so 0.16.3 ignores a LateMark, but
+// keeps it with the names.
+const latePrefix = "this map needs a second copy, because a member has opened it after its start: "
+
+// LateMark returns what is stored with the names of maps to say that one is late.
+func LateMark(id uint32) string { return latePrefix + strconv.FormatUint(uint64(id), 16) }
+
+// Name adds the name of a map, or a LateMark. Records contain only the hash of a name.
 func (r *Restorer) Name(name string) {
 	if r.Names == nil {
-		r.Names = make(map[uint32]string)
+		r.Names, r.Late = make(map[uint32]string), make(map[uint32]bool)
+	}
+	if mark, isMark := strings.CutPrefix(name, latePrefix); isMark {
+		id, err := strconv.ParseUint(mark, 16, 32)
+		r.Late[uint32(id)] = err == nil
 	}
 	if name != "" && len(name) <= entries.MaxName {
 		r.Names[entries.NewRef(entries.KindMap, name).ID] = name

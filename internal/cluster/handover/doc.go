@@ -4,6 +4,7 @@
 //	Tracker.Confirm    any member has the changes
 //	Tracker.ConfirmBy  a majority of some voters has them (quorum.go)
 //	Tracker.Deliver    one named member has all entries, whoever wrote them
+//	Tracker.Replicate  any member has all entries of a late map (keeper.go)
 //
 // Usually the changed keys are known (log.go), and a push sends their entries
 // to more members than it needs, so that a slow one does not delay it (push.go,

@@ -15,6 +15,8 @@ type Space struct {
 	log        changeLog
 	own        []*goal // for the changes in log: Space.anyone, then one for each quorum
 	deliveries []*goal // those for which a ticket waits; one for each receiver
+
+	holders map[*peers.Peer]struct{} // the members that are known to have it; nil unless it is a late map
 }
 
 // anyone returns the goal that any member can confirm.
@@ -73,6 +75,7 @@ type goal struct {
 	pushes   []*push    // for consecutive changes after confirmed; none unless isActive
 	attempts []*attempt // one for each named receiver, or one for any member
 	without  []string   // the members that have turned out not to have the space
+	silent   []string   // those that have failed an attempt for a late map
 	quickest string     // the member whose receipt has completed the latest push
 }
 
@@ -101,7 +104,11 @@ func (g *goal) need() int {
 
 // accepts reports whether a member, which may be nil, can hold the changes.
 func (g *goal) accepts(p *peers.Peer) bool {
-	return p.MayHave(g.space.local.ID) && p.IsReplica() && !slices.Contains(g.without, p.Name)
+	mayHave := g.space.HasHolder(p)
+	if !g.space.IsLate() || g.isDelivery() {
+		mayHave = mayHave || p.MayHave(g.space.local.ID)
+	}
+	return mayHave && p.IsReplica() && !slices.Contains(g.without, p.Name)
 }
 
 // isReached reports whether nobody need wait for the changes up to some one.

@@ -2,7 +2,6 @@ package handover
 
 import (
 	"slices"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
@@ -71,7 +70,7 @@ func (sp *Space) list() {
 // unconfirmed returns the goals of a quorum that need a handover. The others
 // leave its list until their space or the members change, so the cost of a
 // ticket does not grow with their number.
-func (t *Tracker) unconfirmed(now time.Duration, q *quorum) []*goal {
+func (t *Tracker) unconfirmed(q *quorum) []*goal {
 	if t.recheck {
 		t.recheck = false
 		for _, sp := range t.spaces {
@@ -84,38 +83,55 @@ func (t *Tracker) unconfirmed(now time.Duration, q *quorum) []*goal {
 		}
 	}
 	q.unconfirmed = slices.DeleteFunc(q.unconfirmed, func(g *goal) bool {
-		g.isListed = t.needsHandover(now, g)
+		g.isListed = t.needsHandover(g)
 		return !g.isListed
 	})
 	return q.unconfirmed
 }
 
 // needsHandover reports whether a new ticket must stand for a goal.
-func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
+func (t *Tracker) needsHandover(g *goal) bool {
 	switch {
 	case g.confirmed >= g.latest:
 		return false
 	case g.hasVoters():
-		return g.waived < g.latest && g.needsVoters()
+		return g.waived < g.latest && t.needsVoters(g)
 	case g.waived < g.latest || t.IsVisitor:
 		return true
+	case g.space.IsLate() && t.AnyKeeps():
+		return true
 	}
-	id := g.space.local.ID
-	return t.Roster.AnyMayHave(id) || len(t.Departures.UnreachableHolders(id, now)) > 0
+	return t.Roster.AnyMayHave(g.space.local.ID) || len(t.Unreached(g.space)) > 0
 }
 
 // needsVoters returns false if so many voters have said that they close, or do not
 // open the map of a goal, that the rest is no majority. Absence alone exempts no
 // voter, so a partition never weakens the rule.
-func (g *goal) needsVoters() bool {
+func (t *Tracker) needsVoters(g *goal) bool {
 	remaining := 0
 	for _, name := range g.quorum.receivers {
-		a, isKnown := g.quorum.announced[name]
-		if !isKnown || !a.Closing && a.Lists(g.space.local.ID) && !slices.Contains(g.without, name) {
+		if t.mayVote(g, name) {
 			remaining++
 		}
 	}
 	return remaining >= g.quorum.need
+}
+
+// mayVote reports whether a voter may be able to confirm the changes of a goal. It
+// need not have opened a late map, because it is asked to keep that.
+func (t *Tracker) mayVote(g *goal, name string) bool {
+	a, isKnown := g.quorum.announced[name]
+	switch p := t.Roster.Alive[name]; {
+	case !isKnown:
+		return true
+	case a.Closing || slices.Contains(g.without, name):
+		return false
+	case !g.space.IsLate():
+		return a.Lists(g.space.local.ID)
+	case p.Shares():
+		return g.mayKeep(p)
+	}
+	return a.Lists(g.space.local.ID) || a.TakesMaps()
 }
 
 // noteVoter keeps the announcement of a member if it is a voter.

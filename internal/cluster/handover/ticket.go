@@ -23,7 +23,7 @@ type mark struct {
 // Any member may confirm them. The caller must Release the ticket.
 func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 	ticket := new(Ticket)
-	for _, g := range t.unconfirmed(now, &t.anyone) {
+	for _, g := range t.unconfirmed(&t.anyone) {
 		if slices.Contains(kinds, g.space.local.Kind) {
 			t.pursue(now, ticket, g)
 		}
@@ -40,12 +40,12 @@ func (t *Tracker) ConfirmBy(now time.Duration, voters []string) (byVoters, rest 
 	byVoters, rest = new(Ticket), new(Ticket)
 	q := t.quorumOf(voters)
 	if q != nil {
-		for _, g := range t.unconfirmed(now, q) {
+		for _, g := range t.unconfirmed(q) {
 			t.pursue(now, byVoters, g)
 		}
 	}
 	isForVoters := func(g *goal) bool { return g.quorum == q && g.isListed }
-	for _, g := range t.unconfirmed(now, &t.anyone) {
+	for _, g := range t.unconfirmed(&t.anyone) {
 		if !slices.ContainsFunc(g.space.own, isForVoters) {
 			t.pursue(now, rest, g)
 		}

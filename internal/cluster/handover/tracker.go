@@ -14,6 +14,7 @@ import (
 // Options are the settings of a Tracker. It only reads Roster and Departures.
 type Options struct {
 	Self       string
+	Zone       string
 	Process    uint64 // random, so that answers to a previous process do not count
 	IsVisitor  bool   // tickets keep standing for changes that no member can take
 	Roster     *peers.Roster
@@ -113,7 +114,7 @@ type Situation struct {
 func (t *Tracker) Tick(now time.Duration, s Situation) (msgs []format.Message) {
 	asked := questions{token: t.newToken()}
 	for _, g := range t.active {
-		if g.hasVoters() && !g.needsVoters() {
+		if g.hasVoters() && !t.needsVoters(g) {
 			g.waived = g.latest
 		}
 		if g.isReached(g.requested) {
@@ -148,7 +149,7 @@ func (t *Tracker) removeNeedless() {
 			delete(t.sending, a.to.Token)
 			a.comparison = comparison{}
 		}
-		g.isActive, g.without = false, nil
+		g.isActive, g.without, g.silent = false, nil, nil
 		return true
 	})
 	if len(t.active) == 0 {

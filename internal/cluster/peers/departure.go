@@ -11,8 +11,8 @@ import (
 
 const (
 	// UnreachableTimeout is how long a member that has failed still counts as a
-	// holder of its spaces. It outlasts a job, but lets the last survivor of a
-	// cluster work again without an operator.
+	// holder of its spaces. It outlasts a job or a reboot, but lets a cluster that
+	// has lost a host work again without an operator.
 	UnreachableTimeout = 5 * time.Minute
 	// maxDepartures limits the memory for members that never return. It is
 	// higher than the size of the largest cluster that is supported.
@@ -26,19 +26,27 @@ type Departure struct {
 	// Unreachable is true if it may still run: it has not left, is not
 	// dismissed, and its process is not known to have ended.
 	Unreachable bool
-	Pending     Fate // what the directory does not show yet; Failed if nothing
+	// IsAwaited is true until it is dismissed, removed or given up.
+	IsAwaited bool
+	Pending   Fate // what the directory does not show yet; Failed if nothing
 }
+
+// MayRun reports whether the member counts as running on the other side of a
+// partition.
+func (d *Departure) MayRun() bool { return d.IsAwaited && d.Unreachable }
+
+// MayReturn reports whether the member counts as having its data, in memory or in
+// a data directory.
+func (d *Departure) MayReturn() bool { return d.IsAwaited && (d.Unreachable || d.Stores) }
 
 // Departures holds a departure until the member announces itself again.
 type Departures struct {
 	ByName map[string]*Departure
-	latest time.Duration // the highest departure.at
 }
 
 // Add records that a peer is gone.
 func (s *Departures) Add(p *Peer, now time.Duration) {
-	d := &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited}
-	s.ByName[p.Name], s.latest = d, now
+	s.ByName[p.Name] = &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited, IsAwaited: true}
 }
 
 // Trim forgets the oldest departures beyond maxDepartures.
@@ -55,14 +63,22 @@ func (s *Departures) Trim() {
 	}
 }
 
-// UnreachableHolders returns the sorted names of the members that may have a
-// space, and have become unreachable within UnreachableTimeout.
-func (s *Departures) UnreachableHolders(space uint32, now time.Duration) (names []string) {
-	if now-s.latest >= UnreachableTimeout {
-		return nil
+// GiveUp stops waiting for the members that have been gone for UnreachableTimeout.
+// replicas is the number of living ones, including this member. If it is alone or
+// outnumbered, it may be the one that is cut off, and keeps waiting.
+func (s *Departures) GiveUp(now time.Duration, replicas int) {
+	if replicas < max(2, len(s.Names((*Departure).MayRun))) {
+		return
 	}
+	for _, d := range s.ByName {
+		d.IsAwaited = d.IsAwaited && now-d.At < UnreachableTimeout
+	}
+}
+
+// Names returns the sorted names of the members whose departures match.
+func (s *Departures) Names(match func(*Departure) bool) (names []string) {
 	for name, d := range s.ByName {
-		if d.Unreachable && now-d.At < UnreachableTimeout && d.Lists(space) {
+		if match(d) {
 			names = append(names, name)
 		}
 	}

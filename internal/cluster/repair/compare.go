@@ -27,9 +27,13 @@ type Copy struct {
 	Burst Period       // in which changes are arriving over the tree
 	// IsVisitors is true for a visitor's copy, which may stem from new members only.
 	IsVisitors bool
+	// HasGaps is true for a kept map that had no room for an entry. It requests only
+	// the keys that it has, so that it learns of their deletion.
+	HasGaps bool
 
-	pull    pull
-	repairs uint8 // comparisons that this member has begun since it last met an equal copy
+	pull     pull
+	parallel map[string]*pull // by member; unless nil, it replaces pull
+	repairs  uint8            // comparisons that this member has begun since it last met an equal copy
 }
 
 // LacksData reports whether others may have entries that the copy never had.
@@ -41,9 +45,9 @@ func (local *Copy) Describe() format.Digest {
 }
 
 // shownState is State for other members. They do not take a visitor's copy for
-// complete.
+// complete, nor one with gaps.
 func (local *Copy) shownState() format.State {
-	if local.IsVisitors && local.State == format.Complete {
+	if (local.IsVisitors || local.HasGaps) && local.State == format.Complete {
 		return format.Fetching
 	}
 	return local.State
@@ -117,7 +121,7 @@ func (c *Comparer) Begin(local *Copy, to format.Route, theirs format.State) Resu
 	if local.isReceivingBurst(c.Now, isComplete) || c.isWaiting(local, to.To, isComplete) {
 		return Result{}
 	}
-	local.pull.expect(c.Now, to.To, isComplete)
+	local.pullFrom(to.To).expect(c.Now, to.To, isComplete)
 	if local.repairs%2 == 1 { // the previous repair may have been lost in a long packet
 		to.Stream = true
 	}
@@ -158,7 +162,7 @@ func (c *Comparer) ReceiveBuckets(local *Copy, msg *format.Message) Result {
 		f = format.IsReply // the sender need not offer what this member lacks
 	case local.LacksData() && isComplete:
 		f = format.WantsReply
-		local.pull.expect(c.Now, msg.From, isComplete)
+		local.pullFrom(msg.From).expect(c.Now, msg.From, isComplete)
 	}
 	r.Messages = []format.Message{c.Hashes(local, msg.Back(), f, differ)}
 	return r

@@ -48,6 +48,32 @@ type pull struct {
 	until    time.Duration // when the missing ones may be requested from another member
 }
 
+// SetParallel says whether the copy requests entries from several members at a time.
+// That suits a copy that has nearly all of them, and must hear from many members.
+func (local *Copy) SetParallel(isParallel bool) {
+	switch {
+	case !isParallel:
+		local.parallel = nil
+	case local.parallel == nil:
+		local.parallel = make(map[string]*pull)
+		if p := local.pull; p.missing > 0 {
+			local.parallel[p.from] = &p
+		}
+		local.pull = pull{}
+	}
+}
+
+// pullFrom returns the pull to which the messages of a member belong.
+func (local *Copy) pullFrom(name string) *pull {
+	if local.parallel == nil {
+		return &local.pull
+	}
+	if local.parallel[name] == nil {
+		local.parallel[name] = new(pull)
+	}
+	return local.parallel[name]
+}
+
 // expect records that a member was asked for hashes.
 func (p *pull) expect(now time.Duration, from string, complete bool) {
 	p.hashesFrom, p.hashesComplete = from, complete
@@ -102,16 +128,16 @@ func (c *Comparer) mayArrive(deadline time.Duration) bool {
 }
 
 // IsPulling reports whether requested entries are arriving.
-func (c *Comparer) IsPulling(local *Copy) bool {
-	return local.pull.missing > 0 && c.mayArrive(local.pull.until)
-}
+func (c *Comparer) IsPulling(local *Copy) bool { return c.isArriving(&local.pull) }
+
+func (c *Comparer) isArriving(p *pull) bool { return p.missing > 0 && c.mayArrive(p.until) }
 
 // isWaiting reports whether this member should wait instead of asking other. If
 // other is complete, it is preferred to a member that is not, unless that one
 // is sending many entries.
 func (c *Comparer) isWaiting(local *Copy, other string, complete bool) bool {
-	p := &local.pull
-	if c.IsPulling(local) {
+	p := local.pullFrom(other)
+	if c.isArriving(p) {
 		return p.complete || !complete || p.from == other || p.missing > largePull
 	}
 	return local.LacksData() && c.mayArrive(p.hashesUntil) && (p.hashesComplete || !complete || p.hashesFrom == other)
@@ -119,7 +145,10 @@ func (c *Comparer) isWaiting(local *Copy, other string, complete bool) bool {
 
 // want requests the entries with some sorted hashes from the sender of msg.
 func (c *Comparer) want(local *Copy, msg *format.Message, wanted []entries.Hashes) (r Result) {
-	patience := local.pull.receiveHashes(c.Now, msg.From)
+	if local.HasGaps {
+		wanted = slices.DeleteFunc(wanted, local.lacksKey)
+	}
+	patience := local.pullFrom(msg.From).receiveHashes(c.Now, msg.From)
 	isComplete := msg.Flags.Has(format.IsComplete)
 	if len(wanted) == 0 && !msg.Flags.Has(format.IsPartial) {
 		r.Heard = &Heard{msg.From, isComplete}
@@ -131,14 +160,22 @@ func (c *Comparer) want(local *Copy, msg *format.Message, wanted []entries.Hashe
 	for i, h := range wanted {
 		keys[i] = h.Key
 	}
-	local.pull.begin(c.Now, msg.From, msg.Flags, keys, patience)
+	local.pullFrom(msg.From).begin(c.Now, msg.From, msg.Flags, keys, patience)
 	return local.request(msg.Back(), keys)
+}
+
+// lacksKey reports whether the copy has no entry with the key of some hashes.
+func (local *Copy) lacksKey(h entries.Hashes) bool {
+	for range local.WithKeyHash(h.Key) {
+		return false
+	}
+	return true
 }
 
 // WantRest is called after a message that ends a partial answer with the entry
 // of lastKey. It requests the entries that were left out.
 func (c *Comparer) WantRest(local *Copy, msg *format.Message, lastKey string) Result {
-	p := &local.pull
+	p := local.pullFrom(msg.From)
 	last, requested := slices.BinarySearch(p.keys, entries.KeyHash(lastKey))
 	if p.from != msg.From || !requested || last < p.rest || last+1 == len(p.keys) {
 		return Result{}
@@ -201,11 +238,11 @@ func (c *Comparer) Batches(local *Copy, to format.Route, list iter.Seq[*entries.
 	return msgs, all
 }
 
-// Arrive records that an entry has arrived, and reports whether it was a
+// Arrive records that an entry has arrived from a member, and reports whether it was a
 // missing one. After the last one, this member may have all entries of their
 // sender.
-func (local *Copy) Arrive(now time.Duration, key string) (wasMissing bool, heard *Heard) {
-	p := &local.pull
+func (local *Copy) Arrive(now time.Duration, from, key string) (wasMissing bool, heard *Heard) {
+	p := local.pullFrom(from)
 	if p.missing == 0 || !p.arrive(now, entries.KeyHash(key)) {
 		return false, nil
 	}
@@ -221,7 +258,7 @@ func (local *Copy) Arrive(now time.Duration, key string) (wasMissing bool, heard
 // KeepWaitingFor is called when a member has sent entries of any space. Its
 // answers for this copy may be queued behind further ones.
 func (local *Copy) KeepWaitingFor(now time.Duration, name string) {
-	p := &local.pull
+	p := local.pullFrom(name)
 	if p.from == name {
 		p.until = max(p.until, now+pullTimeout)
 	}
@@ -233,6 +270,7 @@ func (local *Copy) KeepWaitingFor(now time.Duration, name string) {
 // StopWaitingFor is called when a member has left. The entries that were
 // requested from it may be requested from another one at once.
 func (local *Copy) StopWaitingFor(name string) {
+	delete(local.parallel, name)
 	if local.pull.from == name {
 		local.pull = pull{}
 	}

@@ -214,7 +214,7 @@ func TestClosingMembers(t *testing.T) {
 			var tickets []*Ticket
 			for _, i := range together {
 				g.put(i, name(i), "v")
-				own, all := g.members[i].Close(g.time(i))
+				own, _, all := g.members[i].Close(g.time(i))
 				tickets = append(tickets, own, all)
 			}
 			for _, ticket := range tickets {
@@ -233,7 +233,7 @@ func TestClosingMembers(t *testing.T) {
 	var tickets []*Ticket
 	for i, m := range g.members {
 		g.put(i, name(i), "v")
-		own, _ := m.Close(g.time(i))
+		own, _, _ := m.Close(g.time(i))
 		tickets = append(tickets, own)
 	}
 	for _, ticket := range tickets {

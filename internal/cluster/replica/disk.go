@@ -31,8 +31,8 @@ type Unsaved struct {
 	// that have not changed, which count as outdated after TombstoneTTL. So All
 	// must replace the records before that.
 	Records [][]byte
-	// Names are those of maps that were opened. They must be stored first: see
-	// Restorer.Name.
+	// Names are those of maps that were added, and the marks of late ones. They
+	// must be stored first: see Restorer.Name.
 	Names []string
 	// Discarded are records of the entries that were removed after a long
 	// absence. They should be kept in another file. If a member starts with it,
@@ -49,6 +49,13 @@ type Unsaved struct {
 func (m *Member) noteName(sp *Space) {
 	if m.noteUnsavedSpace(sp) {
 		m.toSave.next.Names = append(m.toSave.next.Names, sp.Name)
+	}
+}
+
+// noteLate records that a map has become late.
+func (m *Member) noteLate(sp *Space) {
+	if m.noteUnsavedSpace(sp) {
+		m.toSave.next.Names = append(m.toSave.next.Names, format.LateMark(sp.ID))
 	}
 }
 

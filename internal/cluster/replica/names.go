@@ -5,7 +5,6 @@ package replica
 import (
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
-	"github.com/memberlist/memberlist/internal/cluster/peers"
 )
 
 // Time is the time of an input: see entries.Time.
@@ -29,10 +28,6 @@ type Announcement = format.Announcement
 
 // Restorer reads the records of a previous process.
 type Restorer = format.Restorer
-
-// UnreachableTimeout is how long a member that has failed counts as a holder of
-// its spaces.
-const UnreachableTimeout = peers.UnreachableTimeout
 
 // Prefix starts every message of this package and of package cluster.
 const Prefix = format.Prefix

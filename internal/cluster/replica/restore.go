@@ -59,6 +59,9 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 	if sp == nil {
 		sp = m.add(entries.Ref{Kind: Map, Name: r.Names[id], ID: id})
 	}
+	if r.Late[id] {
+		m.adopt(sp)
+	}
 	forgotten, isStored := r.Forgotten[id]
 	if !isStored { // an earlier version has written the records
 		forgotten = r.Wall

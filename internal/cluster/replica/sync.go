@@ -76,10 +76,10 @@ func (m *Member) mapsSharedWith(name string) []*Space {
 	return slices.DeleteFunc(m.sharedWith(name), func(sp *Space) bool { return sp.Kind != Map })
 }
 
-// Close announces that this member is about to leave, and begins two handovers:
-// own for its changes in maps and topics, and all also for everything else in
-// its maps, of which it may have the only copy.
-func (m *Member) Close(t Time) (own, all *Ticket) {
+// Close announces that this member is about to leave, and begins three handovers:
+// own for its changes in maps and topics, late for all entries of late maps, and all
+// also for those of its other maps, of which it may have the only copy.
+func (m *Member) Close(t Time) (own, late, all *Ticket) {
 	m.begin(t)
 	m.closing = true
 	m.announce()
@@ -88,19 +88,19 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 	defer m.tickHandovers()
 	own = m.handovers.Confirm(m.now, Map, Topic)
 	for _, sp := range m.opened {
-		if sp.Kind == Map && sp.Count() > 0 && !sp.LacksData() {
+		if sp.Kind == Map && sp.Count() > 0 && !sp.LacksData() && !sp.IsLate() {
 			sp.handover.NoteAll()
 		}
 	}
-	return own, m.handovers.Confirm(m.now, Map, MemberMap, Topic)
+	return own, m.handovers.Replicate(m.now, m.lateMaps()...), m.handovers.Confirm(m.now, Map, MemberMap, Topic)
 }
 
 // Unreached returns the members that could have confirmed the remaining changes
-// of a ticket, and have become unreachable within UnreachableTimeout. The first
-// one had the space sp, which is nil if there are none.
+// of a ticket, and are unreachable. The first one could have confirmed those in the
+// space sp, which is nil if there are none.
 func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 	for space := range t.Unconfirmed {
-		for _, name := range m.departures.UnreachableHolders(space.ID, m.now) {
+		for _, name := range m.handovers.Unreached(m.spaces[space.ID].handover) {
 			if sp == nil {
 				sp = m.spaces[space.ID]
 			}
@@ -117,7 +117,7 @@ func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 func (m *Member) Awaited(t *Ticket) (names []string) {
 	for _, p := range m.roster.Sharing {
 		for space := range t.Unconfirmed {
-			if p.MayHave(space.ID) && p.IsReplica() {
+			if p.IsReplica() && (p.MayHave(space.ID) || p.Keeps && m.spaces[space.ID].IsLate()) {
 				names = append(names, p.Name)
 				break
 			}

@@ -25,7 +25,15 @@ func TestHandoverBesideNameWithSameHash(t *testing.T) {
 
 func TestHandoverSkipsMapsThatNobodyElseHas(t *testing.T) {
 	g := newGroup(t, 2, Map)
-	m := g.members[0]
+	m := g.create(0)
+	var private []*Space
+	for i := range 10 {
+		sp, err := m.Open(g.time(0), Map, fmt.Sprint("own", i))
+		g.must(err)
+		private = append(private, sp)
+	}
+	g.join(0, nil)
+	g.settle(0)
 	confirm := func() (spaces int) {
 		ticket := m.Confirm(g.time(0))
 		defer m.Release(ticket)
@@ -38,9 +46,7 @@ func TestHandoverSkipsMapsThatNobodyElseHas(t *testing.T) {
 	g.lose = onlyHandovers
 	g.partition(0, 1)
 	g.put(0, "k", "written alone")
-	for i := range 10 {
-		sp, err := m.Open(g.time(0), Map, fmt.Sprint("own", i))
-		g.must(err)
+	for _, sp := range private {
 		g.must(m.Put(g.time(0), sp, "k", "v", 0))
 	}
 	if first, second := confirm(), confirm(); first != 11 || second != 1 {
@@ -60,7 +66,7 @@ func TestHandoverOfExpiredValue(t *testing.T) {
 	g.lose = onlyHandovers
 	g.putTTL(0, "key1", "short", time.Millisecond)
 	g.run(time.Second)
-	if own, _ := g.members[0].Close(g.time(0)); !g.finish(own) {
+	if own, _, _ := g.members[0].Close(g.time(0)); !g.finish(own) {
 		t.Fatal("the handover does not end")
 	}
 	g.want("key1", "")

@@ -148,3 +148,17 @@ func share(node *cluster.Node, demand *cluster.MemberMap[int], limit, asked int)
 	}
 	return max(1, limit*own/total), demand.Set(own)
 }
+
+// saveNote returns nil when the note is durable.
+func saveNote(ctx context.Context, node *cluster.Node, tenant, id, text string) error {
+	notes := cluster.OpenMap[string](node, "notes/"+tenant) // the same map in each call
+	if err := notes.Put(id, text); err != nil {             // the first call loads it
+		return err
+	}
+	return node.Sync(ctx)
+}
+
+// readNote uses Lookup, because Get cannot report that the map is not loaded.
+func readNote(node *cluster.Node, tenant, id string) (text string, ok bool, err error) {
+	return cluster.OpenMap[string](node, "notes/"+tenant).Lookup(id)
+}

@@ -1,0 +1,583 @@
+package cluster_test
+
+// This file tests maps that are opened after Start, as a program with a map per
+// tenant uses them.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/testutil/disktest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// roundTrip is that of the links of a site.
+const roundTrip = 2 * time.Millisecond
+
+// site is a cluster whose program opens no map before Start, unless prepare does.
+type site struct {
+	t     *testing.T
+	net   *testbed.Bed
+	nodes map[string]*cluster.Node // the running ones
+	disks map[string]*disktest.FS  // by name; used if opts.Dir is set
+
+	opts      cluster.Options
+	configure func(*memberlist.Config)
+	prepare   func(*cluster.Node)
+}
+
+func withSite(t *testing.T, test func(*testing.T, *site)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &site{t: t, net: testbed.New(t), nodes: make(map[string]*cluster.Node), disks: make(map[string]*disktest.FS)}
+		s.net.SetAll(memberlisttest.Conditions{Latency: roundTrip / 2})
+		test(t, s)
+	})
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) names() []string { return slices.Sorted(maps.Keys(s.nodes)) }
+
+// start starts members one after another. Their seeds are the running ones.
+func (s *site) start(names ...string) {
+	s.t.Helper()
+	for _, name := range names {
+		conf, opts := s.net.LANConfig(name), s.opts
+		conf.EnableCompression = false // to save time
+		if s.configure != nil {
+			s.configure(conf)
+		}
+		var seeds []string
+		for _, other := range s.names()[:min(3, len(s.nodes))] {
+			seeds = append(seeds, s.net.Addr(other))
+		}
+		if seeds != nil {
+			opts.Seeds = discover.Static(seeds...)
+		}
+		node := cluster.New(conf, opts)
+		s.t.Cleanup(func() { _ = node.Close() })
+		if s.disks[name] == nil {
+			s.disks[name] = disktest.New()
+		}
+		s.disks[name] = s.disks[name].AfterKill()
+		cluster.SetComputer(node, s.disks[name], 0)
+		if s.prepare != nil {
+			s.prepare(node)
+		}
+		s.must(node.Start(s.t.Context()))
+		s.nodes[name] = node
+	}
+	time.Sleep(2 * time.Second)
+}
+
+func (s *site) close(name string) {
+	s.t.Helper()
+	s.must(s.nodes[name].Close())
+	delete(s.nodes, name)
+}
+
+// kill ends a process like SIGKILL.
+func (s *site) kill(name string) {
+	s.disks[name] = s.disks[name].AfterKill()
+	s.net.Crash(name)
+	_ = s.nodes[name].Memberlist().Shutdown()
+	_ = s.nodes[name].Close()
+	delete(s.nodes, name)
+}
+
+// lose ends a process together with its host, and waits until that is detected.
+func (s *site) lose(name string) {
+	for _, other := range s.names() {
+		if other != name {
+			s.net.Link(name, other).Set(memberlisttest.Conditions{Cut: true})
+			s.net.Link(other, name).Set(memberlisttest.Conditions{Cut: true})
+		}
+	}
+	s.kill(name)
+	time.Sleep(15 * time.Second)
+}
+
+func (s *site) open(name, tenant string) *cluster.Map[int] {
+	return cluster.OpenMap[int](s.nodes[name], tenant)
+}
+
+func (s *site) sync(name string) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	defer cancel()
+	return s.nodes[name].Sync(ctx)
+}
+
+func plusOne(old int, _ bool) (int, error) { return old + 1, nil }
+
+// count increments the counter of a tenant, and calls Sync.
+func (s *site) count(name, tenant string) {
+	s.t.Helper()
+	s.must(s.open(name, tenant).Update("n", plusOne))
+	s.must(s.sync(name))
+}
+
+func (s *site) wantCount(name, tenant string, want int) {
+	s.t.Helper()
+	m := s.open(name, tenant)
+	_, err := m.Wait(s.t.Context())
+	if got, _ := m.Get("n"); got != want || err != nil {
+		s.t.Errorf("%s has %d in %s after Wait has returned %v, want %d", name, got, tenant, err, want)
+	}
+}
+
+// holders returns the members that store entries of a map.
+func (s *site) holders(tenant string) []string {
+	return slices.DeleteFunc(s.names(), func(name string) bool {
+		return !slices.ContainsFunc(s.nodes[name].Inspect(0), func(m cluster.SpaceInfo) bool { return m.Name == tenant && m.Len > 0 })
+	})
+}
+
+// traffic returns the bytes that the running members send during f.
+func (s *site) traffic(f func()) uint64 {
+	sent := func() (bytes uint64) {
+		for _, node := range s.nodes {
+			stats := node.Memberlist().Stats()
+			bytes += stats.Packets.OutBytes + stats.Streams.OutBytes
+		}
+		return bytes
+	}
+	before := sent()
+	f()
+	return sent() - before
+}
+
+func (s *site) idleTraffic() uint64 { return s.traffic(func() { time.Sleep(2 * time.Minute) }) }
+
+// fill puts values of 10 kB.
+func (s *site) fill(name, tenant string, keys int) {
+	s.t.Helper()
+	for i := range keys {
+		s.must(cluster.OpenMap[string](s.nodes[name], tenant).Put(fmt.Sprint(i), strings.Repeat("x", 10_000)))
+	}
+}
+
+// openTooMany gives a member more maps than its announcement lists.
+func openTooMany(node *cluster.Node) {
+	for i := range 130 {
+		cluster.OpenMap[int](node, fmt.Sprint("early", i))
+	}
+}
+
+func tenant(i int) string { return fmt.Sprint("tenant", i) }
+
+// Each member opens the map directly after the previous one has synced its write.
+func TestFirstChangeSeesSyncedWrite(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b", "c", "d", "e")
+		for i := range 5 {
+			for _, name := range s.names() {
+				s.count(name, tenant(i))
+			}
+			s.wantCount("e", tenant(i), 5)
+		}
+	})
+}
+
+// The replica that answers first has not received the synced write yet.
+func TestLoadHearsMoreThanTheNearestReplica(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b", "near", "new")
+		for _, name := range []string{"a", "b", "near"} {
+			s.wantCount(name, "tenant", 0)
+		}
+		time.Sleep(5 * time.Second)
+		for _, name := range []string{"a", "b", "new"} {
+			s.net.Link(name, "near").Set(memberlisttest.Conditions{Latency: 200 * time.Millisecond})
+		}
+		for _, name := range []string{"a", "b"} {
+			s.net.Link(name, "new").Set(memberlisttest.Conditions{Latency: 230 * time.Millisecond})
+		}
+		s.net.Link("new", "near").Set(memberlisttest.Conditions{Latency: time.Millisecond})
+		s.count("a", "tenant")
+		s.wantCount("new", "tenant", 1)
+	})
+}
+
+func TestFirstCallTakesOneRoundTrip(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b", "c", "d")
+		s.count("a", "used")
+		for want, tenant := range []string{"new", "used"} {
+			for _, name := range []string{"b", "c", "d"} {
+				begun := time.Now()
+				if got, _ := s.open(name, tenant).Get("n"); got != want || time.Since(begun) > roundTrip*3/2 {
+					t.Errorf("%s reads %d in the %s map after %v, want %d after %v", name, got, tenant, time.Since(begun), want, roundTrip)
+				}
+			}
+		}
+	})
+}
+
+// messageHook is a Delegate that calls a function for each message.
+type messageHook struct{ notify func() }
+
+func (messageHook) NodeMeta(int) []byte             { return nil }
+func (h messageHook) NotifyMsg([]byte)              { h.notify() }
+func (messageHook) GetBroadcasts(int, int) [][]byte { return nil }
+func (messageHook) LocalState(bool) []byte          { return nil }
+func (messageHook) MergeRemoteState([]byte, bool)   {}
+
+func TestFirstChangeInCallback(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		done := make(chan error)
+		count := func(tenant string) { done <- s.open("c", tenant).Update("n", plusOne) }
+		s.start("a", "b")
+		s.configure = func(conf *memberlist.Config) { conf.Delegate = messageHook{func() { count("delegate") }} }
+		s.start("c")
+		a, c, query := s.nodes["a"], s.nodes["c"], cluster.Query[int, int]{Name: "count"}
+		s.must(query.Handle(c, func(context.Context, string, int) (int, error) { count("handler"); return 0, nil }))
+		for tenant, trigger := range map[string]func(){
+			"delegate": func() { _ = a.Memberlist().SendBestEffort(c.Memberlist().LocalNode(), []byte("count")) },
+			"handler":  func() { _, _ = query.Call(t.Context(), a, "c", 0) },
+			"shard": func() {
+				_ = cluster.OpenShards(c, "shards", 1).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { count("shard"); <-ctx.Done() })
+			},
+		} {
+			s.count("a", tenant)
+			go trigger()
+			s.must(<-done)
+			s.wantCount("c", tenant, 2)
+		}
+	})
+}
+
+func TestMapOfUnreachableMembersIsNotLoaded(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		cutOff  []string
+		after   time.Duration
+		prepare func(*cluster.Node)
+	}{
+		"just cut off":       {cutOff: []string{"e"}},
+		"alone for long":     {cutOff: []string{"e"}, after: 10 * time.Minute},
+		"a pair for long":    {cutOff: []string{"d", "e"}, after: 10 * time.Minute},
+		"with too many maps": {cutOff: []string{"e"}, after: time.Minute, prepare: openTooMany},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.prepare = test.prepare
+				s.start("a", "b", "c", "d", "e")
+				s.net.Partition(test.cutOff)
+				time.Sleep(test.after)
+				s.count("a", "tenant")
+				m := s.open("e", "tenant")
+				_, _, lookupErr := m.Lookup("n")
+				_, waitErr := m.Wait(t.Context())
+				for i, err := range []error{lookupErr, waitErr, m.Update("n", plusOne), m.Put("n", 7), m.Delete("n")} {
+					if !errors.Is(err, cluster.ErrNotLoaded) || !strings.Contains(err.Error(), "ForceRemove") {
+						t.Errorf("call %d of Lookup, Wait, Update, Put and Delete returns %v, want ErrNotLoaded with advice", i+1, err)
+					}
+				}
+				s.net.Heal()
+				time.Sleep(time.Minute)
+				s.wantCount("e", "tenant", 1)
+			})
+		})
+	}
+}
+
+// Both replicas are killed, and return with their data directories.
+func TestMapOfRestartingMembersIsNotLoaded(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.opts.Dir = "/data"
+		s.start("a", "b", "c", "d", "e")
+		s.count("a", "tenant")
+		time.Sleep(5 * time.Second)
+		holders := s.holders("tenant")
+		for _, name := range holders {
+			s.kill(name)
+		}
+		time.Sleep(20 * time.Second)
+		other := s.names()[0]
+		if err := s.open(other, "tenant").Update("n", plusOne); !errors.Is(err, cluster.ErrNotLoaded) {
+			t.Errorf("Update returns %v, want ErrNotLoaded", err)
+		}
+		s.count(other, "unrelated")
+		s.start(holders[0])
+		s.wantCount(other, "tenant", 1)
+	})
+}
+
+func TestCutOffMembersConfirmNothing(t *testing.T) {
+	t.Parallel()
+	for name, cutOff := range map[string][]string{"alone": {"e"}, "beside a member without the map": {"e", "other"}} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.opts.TombstoneTTL = 5 * time.Minute // the directory forgets the members after that
+				s.start("other")
+				s.prepare = func(node *cluster.Node) { cluster.OpenMap[int](node, "early") }
+				s.start("a", "b", "c", "e")
+				s.net.Partition(cutOff)
+				time.Sleep(10 * time.Minute)
+				s.must(s.open("e", "early").Put("n", 1))
+				if err := s.sync("e"); !errors.Is(err, cluster.ErrNotConfirmed) || !strings.Contains(err.Error(), "ForceRemove") {
+					t.Fatalf("Sync returns %v, want ErrNotConfirmed with advice", err)
+				}
+				for _, name := range []string{"a", "b", "c", "other"} {
+					if !slices.Contains(cutOff, name) {
+						s.must(s.nodes["e"].Memberlist().ForceRemove(name))
+					}
+				}
+				s.must(s.sync("e"))
+				s.count("e", "tenant")
+				s.close("e")
+			})
+		})
+	}
+}
+
+// No other member has the map, but each of them would have kept it.
+func TestCutOffMemberConfirmsNoLateMap(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b")
+		s.wantCount("b", "tenant", 0)
+		s.net.Partition([]string{"b"})
+		time.Sleep(time.Minute)
+		s.must(s.open("b", "tenant").Put("n", 1))
+		for i, err := range []error{s.sync("b"), s.nodes["b"].Close()} {
+			if !errors.Is(err, cluster.ErrNotConfirmed) {
+				t.Errorf("call %d of Sync and Close returns %v, want ErrNotConfirmed", i+1, err)
+			}
+		}
+	})
+}
+
+// The lost member has opened a map that nobody else has. The others are no minority.
+func TestClusterGivesUpLostHost(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b", "c")
+		s.wantCount("c", "empty", 0)
+		time.Sleep(5 * time.Second)
+		s.lose("c")
+		s.count("a", "new")
+		time.Sleep(6 * time.Minute)
+		s.count("a", "empty")
+		s.close("b")
+		s.count("a", "empty")
+		s.close("a")
+	})
+}
+
+func TestSyncedWriteSurvivesCrash(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*site, string){"process": (*site).kill, "host": (*site).lose} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.start("a", "b", "c")
+				s.count("c", "tenant")
+				end(s, "c")
+				s.wantCount("a", "tenant", 1)
+			})
+		})
+	}
+}
+
+// No new process opens the maps.
+func TestLateMapsSurviveDeploys(t *testing.T) {
+	t.Parallel()
+	restart := func(end func(*site, string)) func(*site, string) {
+		return func(s *site, name string) { end(s, name); s.start(name) }
+	}
+	replace := func(end func(*site, string)) func(*site, string) {
+		return func(s *site, name string) { s.start(name + "+"); end(s, name) }
+	}
+	type rounds []func(*site, string)
+	for name, test := range map[string]struct {
+		dir     string
+		tenants int
+		rounds  rounds
+	}{
+		"closed":                   {"", 10, rounds{restart((*site).close), replace((*site).close)}},
+		"killed":                   {"", 10, rounds{restart((*site).kill), replace((*site).lose)}},
+		"too many maps to list":    {"", 300, rounds{restart((*site).kill), restart((*site).close)}},
+		"restarted, then replaced": {"/data", 10, rounds{restart((*site).close), replace((*site).close)}},
+		"restarted, then lost":     {"/data", 300, rounds{restart((*site).kill), replace((*site).lose)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if test.tenants > 100 && test.dir != "" {
+				longtest.Require(t)
+			}
+			withSite(t, func(t *testing.T, s *site) {
+				s.opts.Dir = test.dir
+				s.start("a", "b", "c")
+				for i := range test.tenants {
+					s.count(s.names()[i%3], tenant(i))
+				}
+				for _, step := range test.rounds {
+					for _, name := range s.names() {
+						step(s, name)
+					}
+				}
+				for i := range test.tenants {
+					s.wantCount(s.names()[0], tenant(i), 1)
+				}
+			})
+		})
+	}
+}
+
+// The keeper misses the deletion, and returns when all other processes are new.
+func TestKeeperBringsNoDeletedKeyBack(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*cluster.Node){"listed": nil, "too many maps to list": openTooMany} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.prepare, s.opts.TombstoneTTL = prepare, 10*time.Minute
+				s.start("a", "b", "c", "d")
+				s.count("a", "tenant")
+				keeper := s.holders("tenant")[1]
+				s.net.Partition([]string{keeper})
+				time.Sleep(30 * time.Second)
+				s.must(s.open("a", "tenant").Delete("n"))
+				s.must(s.sync("a"))
+				away := s.nodes[keeper]
+				delete(s.nodes, keeper)
+				for _, name := range s.names() {
+					s.close(name)
+					s.start(name)
+				}
+				s.net.Heal()
+				s.nodes[keeper] = away
+				time.Sleep(12 * time.Minute) // until the tombstone is forgotten
+				s.wantCount("a", "tenant", 0)
+			})
+		})
+	}
+}
+
+func TestMapsOpenedBeforeStartAreNotKept(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b")
+		s.prepare = func(node *cluster.Node) { cluster.OpenMap[int](node, "private") }
+		s.start("c")
+		s.count("c", "private")
+		s.close("c")
+		if holders := s.holders("private"); len(holders) > 0 {
+			t.Errorf("%v store the private map of another member", holders)
+		}
+	})
+}
+
+// One process after another leaves a map of 200 kB to a member whose own store is
+// nearly full.
+func TestKeptMapsHaveTheirOwnLimit(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		const maxBytes = 256 << 10
+		s.opts.MaxBytes = maxBytes
+		s.prepare = func(node *cluster.Node) { cluster.OpenMap[string](node, "own") }
+		s.start("keeper")
+		s.fill("keeper", "own", 24)
+		s.prepare = nil
+		for i := range 2 {
+			s.start("job")
+			s.fill("job", tenant(i), 20)
+			s.close("job")
+		}
+		s.start("job")
+		s.fill("job", tenant(2), 20)
+		for i, err := range []error{s.sync("job"), s.nodes["job"].Close()} {
+			if !errors.Is(err, cluster.ErrNotConfirmed) || !strings.Contains(err.Error(), "MaxBytes") {
+				t.Errorf("without room, call %d of Sync and Close returns %v, want ErrNotConfirmed with advice", i+1, err)
+			}
+		}
+		s.fill("keeper", "own", 25)
+		var kept []string
+		for _, m := range s.nodes["keeper"].Inspect(0) {
+			if m.Kept {
+				kept = append(kept, m.Name)
+			}
+		}
+		store := s.nodes["keeper"].InspectStore()
+		if !slices.Equal(kept, []string{tenant(0), tenant(1)}) || store.KeptBytes < 400_000 || store.KeptBytes > 2*maxBytes || store.LiveBytes > maxBytes {
+			t.Errorf("the keeper shows the kept maps %q and %+v", kept, store)
+		}
+	})
+}
+
+// Three maps begin small on the only keeper, and outgrow it.
+func TestFullKeeper(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.opts.MaxBytes = 64 << 10
+		s.start("keeper")
+		s.opts.MaxBytes = 0
+		s.start("writer")
+		quiet := s.idleTraffic()
+		for _, keys := range []int{1, 20} {
+			for i := range 3 {
+				s.fill("writer", tenant(i), keys)
+			}
+			time.Sleep(20 * time.Second)
+		}
+		if err := s.sync("writer"); !errors.Is(err, cluster.ErrNotConfirmed) {
+			t.Errorf("Sync returns %v, want ErrNotConfirmed", err)
+		}
+		if idle := s.idleTraffic(); idle > 2*quiet {
+			t.Errorf("idle members send %d bytes, and %d without maps", idle, quiet)
+		}
+
+		s.must(cluster.OpenMap[string](s.nodes["writer"], tenant(0)).Delete("0"))
+		s.start("roomy")
+		s.must(s.sync("writer"))
+		time.Sleep(2 * time.Minute)
+		for _, m := range s.nodes["keeper"].Inspect(1) {
+			if m.Name == tenant(0) && m.Len > 0 && m.Entries[0].Key == "0" {
+				t.Error("the full keeper still has a deleted key")
+			}
+		}
+		s.kill("writer")
+		s.start("reader")
+		for i, want := range []int{19, 20, 20} {
+			if got := cluster.OpenMap[string](s.nodes["reader"], tenant(i)).Len(); got != want {
+				t.Errorf("a new member reads %d keys of %s, want %d", got, tenant(i), want)
+			}
+		}
+	})
+}
+
+// The members have too many maps to list them, and each has other ones.
+func TestIdleTrafficDoesNotGrowWithLateMaps(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b", "c")
+		quiet := s.idleTraffic()
+		for i := range 400 {
+			s.count(s.names()[i%3], tenant(i))
+		}
+		time.Sleep(time.Minute)
+		if idle := s.idleTraffic(); idle > quiet*3/2 {
+			t.Errorf("idle members send %d bytes, and %d without maps", idle, quiet)
+		}
+	})
+}

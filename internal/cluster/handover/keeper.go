@@ -1,0 +1,130 @@
+package handover
+
+// This file finds the other member for a late map. If none has the map, one is
+// asked to keep it. Announcements list too few spaces to show who has a late map,
+// so each map has a set of its known holders.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/peers"
+	"github.com/memberlist/memberlist/internal/util/hashing"
+)
+
+// SetLate records that a map needs a second copy, even if no other member opens it.
+func (sp *Space) SetLate() {
+	if !sp.IsLate() {
+		sp.holders = make(map[*peers.Peer]struct{})
+	}
+}
+
+// IsLate reports whether SetLate was called.
+func (sp *Space) IsLate() bool { return sp.holders != nil }
+
+// AddHolder records that a living member has a late map.
+func (sp *Space) AddHolder(p *peers.Peer) { sp.holders[p] = struct{}{} }
+
+// RemoveHolder is the reverse of AddHolder. It reports whether p was a holder.
+func (sp *Space) RemoveHolder(p *peers.Peer) bool {
+	wasHolder := sp.HasHolder(p)
+	delete(sp.holders, p)
+	return wasHolder
+}
+
+// HasHolder reports whether a member is known to have a late map.
+func (sp *Space) HasHolder(p *peers.Peer) bool {
+	_, ok := sp.holders[p]
+	return ok
+}
+
+// HasHolders reports whether any member is known to have a late map.
+func (sp *Space) HasHolders() bool { return len(sp.holders) > 0 }
+
+// HasKeeper reports whether a late map would survive this member: a holder stays,
+// and would find the next keeper.
+func (sp *Space) HasKeeper() bool {
+	for p := range sp.holders {
+		if p.Keeps && p.IsReplica() {
+			return true
+		}
+	}
+	return false
+}
+
+// Replicate begins to bring all entries of some late maps to another member, and
+// returns a ticket for that. The work continues until the ticket is released, so a
+// caller that does not wait ignores the ticket.
+func (t *Tracker) Replicate(now time.Duration, maps ...*Space) *Ticket {
+	return t.Deliver(now, anyMember, maps)
+}
+
+// asksToKeep reports whether the receiver of an attempt is asked to keep the map if
+// it lacks it. A delivery to a named member is only for the maps that both have.
+func (a *attempt) asksToKeep() bool {
+	return a.goal.space.IsLate() && (a.receiver == anyMember || a.goal.hasVoters())
+}
+
+// mayKeep reports whether a member, which may be nil, has a late map or would
+// take it.
+func (g *goal) mayKeep(p *peers.Peer) bool {
+	return p.IsReplica() && (g.space.HasHolder(p) || p.TakesMaps()) && !slices.Contains(g.without, p.Name)
+}
+
+// chooseKeeper is chooseForAttempt for an attempt that asksToKeep.
+func (t *Tracker) chooseKeeper(a *attempt, previous string) (best *peers.Peer) {
+	g := a.goal
+	if a.receiver != anyMember {
+		if p := t.Roster.Alive[a.receiver]; g.mayKeep(p) {
+			return p
+		}
+		return nil
+	}
+	if previous != "" && !slices.Contains(g.silent, previous) {
+		g.silent = append(g.silent, previous)
+	}
+	var bestRank uint64
+	for _, p := range t.Roster.Sharing {
+		if rank := t.rankKeeper(g, p, previous); g.mayKeep(p) && (best == nil || rank > bestRank) {
+			best, bestRank = p, rank
+		}
+	}
+	return best
+}
+
+// rankKeeper returns a number that is higher for a better keeper. Its low bits are
+// a rendezvous hash, so the maps are spread evenly, and the holders of one map
+// choose the same keeper.
+func (t *Tracker) rankKeeper(g *goal, p *peers.Peer, previous string) uint64 {
+	rank := hashing.Mix(hashing.FNV(p.Name) + uint64(g.space.local.ID))
+	leastImportantFirst := [...]bool{
+		p.Zone != t.Zone, !p.Starting, g.space.HasHolder(p), p.Keeps, !slices.Contains(g.silent, p.Name), p.Name != previous,
+	}
+	for _, isPreferred := range leastImportantFirst {
+		rank >>= 1
+		if isPreferred {
+			rank |= 1 << 63
+		}
+	}
+	return rank
+}
+
+// AnyKeeps reports whether a member stays that keeps maps when it has room.
+func (t *Tracker) AnyKeeps() bool {
+	return slices.ContainsFunc(t.Roster.Sharing, func(p *peers.Peer) bool { return p.Keeps && p.IsReplica() })
+}
+
+// Unreached returns the members that could have confirmed a change of a space, and
+// are unreachable.
+func (t *Tracker) Unreached(sp *Space) []string {
+	return t.Departures.Names(func(d *peers.Departure) bool {
+		return d.MayRun() && (d.Lists(sp.local.ID) || sp.IsLate() && d.Keeps)
+	})
+}
+
+// AsksToKeep reports whether a received message asks this member to keep the maps
+// that it lacks.
+func AsksToKeep(msg *format.Message) bool {
+	return msg.Kind == format.Digests && msg.Flags.Has(format.AreLate) && AsksToConfirm(msg)
+}
