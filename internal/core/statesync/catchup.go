@@ -10,6 +10,9 @@ package statesync
 // members in the request, a seed that has just restarted would be ready without a
 // state. There is no pull if the join has brought no state, or if it was slow.
 // The other side is in catchup_answer.go.
+//
+// All members may leave as soon as the newcomer is ready. So it keeps the stream of
+// one join open until the pull has ended, which delays that seed's exit (loaders.go).
 
 import (
 	"context"
@@ -38,10 +41,19 @@ const (
 
 // A snapshot describes the application's state that a join has brought.
 type snapshot struct {
-	from     swim.Peer // zero if the other node has begun the join
-	hasData  bool      // it is not empty
-	isHolder bool      // it is the cluster's state, and not that of another new node
-	isQuick  bool      // the exchange has left room for another one
+	from         swim.Peer    // zero if the other node has begun the join
+	call         *stream.Call // the stream of that join, if it is still open
+	isAdvertised bool         // from is that node's address in the member table
+	hasData      bool         // it is not empty
+	isHolder     bool         // it is the cluster's state, and not that of another new node
+	isQuick      bool         // the exchange has left room for another one
+}
+
+// release lets the source of the snapshot exit.
+func (s snapshot) release() {
+	if s.call != nil {
+		s.call.Close()
+	}
 }
 
 // isQuick reports whether an exchange that took so long may be repeated.
@@ -62,7 +74,8 @@ func (s snapshot) replaces(other snapshot) bool {
 
 // catchUp is the pull that follows the joins of a newcomer.
 type catchUp struct {
-	joins atomic.Int64 // number of joins in progress
+	joins   atomic.Int64 // number of joins in progress
+	changes atomic.Int64 // how often best was replaced
 
 	mu          sync.Mutex // no other lock is taken while it is held
 	isScheduled bool
@@ -71,14 +84,17 @@ type catchUp struct {
 
 // add records the snapshot of a join, and reports whether a pull must be
 // scheduled. A member's join counts only until the pull: the first seed to answer
-// may be as new as this node.
+// may be as new as this node. add releases the snapshot that it does not keep.
 func (c *catchUp) add(s snapshot, isNewcomer bool) (isFirst bool) {
+	dropped := s
+	defer func() { dropped.release() }() // without the lock
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	isFirst = isNewcomer && !c.isScheduled
 	c.isScheduled = c.isScheduled || isNewcomer
 	if c.isScheduled && s.replaces(c.best) {
-		c.best = s
+		c.best, dropped = s, c.best
+		c.changes.Add(1)
 	}
 	return isFirst
 }
@@ -94,40 +110,57 @@ func (c *catchUp) take() (best snapshot) {
 // scheduleCatchUp is called after each join. isNewcomer is the node's state when
 // the join began. Joins that follow each other closely share one pull.
 func (s *Syncer) scheduleCatchUp(got snapshot, isNewcomer bool) {
-	if !s.CatchUp || !s.Role().NeedsState() || !s.catchUp.add(got, isNewcomer) {
+	if !s.CatchUp || !s.Role().NeedsState() {
+		got.release()
 		return
 	}
-	s.Tasks.Go(func() {
-		if !s.awaitJoins() {
-			return
-		}
-		if best := s.catchUp.take(); best.isQuick {
-			s.pullState(best.from)
-		}
-	})
+	if s.catchUp.add(got, isNewcomer) {
+		s.Tasks.Go(s.runCatchUp)
+	}
 }
 
-// awaitJoins waits until no join has moved a byte for catchUpDelay. It waits for
-// a silent seed only as long as its join could be quick. It returns false if the
-// node shuts down.
+// runCatchUp does the pull when it is due. A seed that has left lacks later writes,
+// but the other members may be as new as this node. So both are asked then.
+func (s *Syncer) runCatchUp() {
+	isDue := s.awaitJoins()
+	best := s.catchUp.take()
+	defer best.release()
+	if !isDue || !best.isQuick {
+		return
+	}
+	members := s.catchUpSources(best.from)
+	seedIsGone := len(members) == 0 || best.isAdvertised && members[0].Addr != best.from.Addr
+	if seedIsGone && best.call != nil {
+		s.Tasks.Go(func() { s.pullState(members) })
+		s.pullState([]swim.Peer{best.from})
+		return
+	}
+	s.pullState(members)
+}
+
+// awaitJoins waits until the joins have ended, and catchUpDelay has passed since the
+// best one. It waits for a silent seed only as long as its join could be quick. It
+// returns false if the node shuts down.
 func (s *Syncer) awaitJoins() bool {
 	for waited := catchUpDelay; ; waited += catchUpDelay {
-		moved := s.line.moved.Load()
+		moved, changes := s.line.moved.Load(), s.catchUp.changes.Load()
 		select {
 		case <-time.After(catchUpDelay):
 		case <-s.Tasks.Closed():
 			return false
 		}
-		if s.line.moved.Load() == moved && (s.catchUp.joins.Load() == 0 || waited >= maxQuickJoin) {
+		haveEnded := s.catchUp.joins.Load() == 0 && s.catchUp.changes.Load() == changes
+		areSilent := s.line.moved.Load() == moved && waited >= maxQuickJoin
+		if haveEnded || areSilent {
 			return true
 		}
 	}
 }
 
-// pullState merges the application's state of one member. A failure is no
-// warning, because the periodic push/pulls bring the same writes later.
-func (s *Syncer) pullState(seed swim.Peer) {
-	for _, member := range s.catchUpSources(seed) {
+// pullState merges the application's state of the first source that sends one. A
+// failure is no warning, because the periodic push/pulls bring the same writes later.
+func (s *Syncer) pullState(sources []swim.Peer) {
+	for _, member := range sources {
 		if s.hasLeft() {
 			return
 		}

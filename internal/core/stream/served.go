@@ -30,6 +30,10 @@ type served struct {
 	preface     int    // bytes of the label header before the message; MaxInt until the header is read
 	answered    bool   // an answer was sent
 
+	// Of a push/pull:
+	ended   func() // see Request.OnEnd; may be nil
+	lingers bool   // the other node ends the stream
+
 	// Of user messages:
 	userMessage bool      // one is being read
 	exceeds     bool      // has the element of Server.exceeding
@@ -69,6 +73,9 @@ func (s *Server) Serve(conn net.Conn, p *Progress, release func()) {
 // finish ends a stream that another node opened. err is the reason, or nil.
 func (c *served) finish(err error) {
 	s := c.server
+	if c.ended != nil {
+		defer c.ended()
+	}
 	defer c.releaseSlot()
 	defer c.endTurn()
 	defer c.end()

@@ -18,7 +18,7 @@ func TestGatewayWarnsOfLostForwardedWrite(t *testing.T) {
 				time.Sleep(outage)
 				c.Heal()
 				time.Sleep(2 * time.Minute)
-				c.leave(gateway)
+				c.leaveLosing(gateway, wantLost)
 				_, has := c.stores[2].get("key")
 				if isLost := !has; isLost != wantLost || gateway.hasWarned() != wantLost {
 					t.Errorf("the write is lost: %t, want %t; the gateway logs:\n%s", isLost, wantLost, gateway.log.String())

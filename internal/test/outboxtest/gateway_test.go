@@ -71,7 +71,7 @@ func TestGatewayWarnsOfLostWrite(t *testing.T) {
 				c.growWithGateways(test.keepers)
 				key := test.write(c)[0].key
 				time.Sleep(2 * time.Minute)
-				c.leave(c.stores[0])
+				c.leaveLosing(c.stores[0], true)
 				if _, has := c.stores[2].get(key); has || !c.stores[0].hasWarned() {
 					t.Errorf("the write has arrived: %t; the writer logs:\n%s", has, c.stores[0].log.String())
 				}
