@@ -39,7 +39,8 @@ func Marshal(p any) (data string, err error) {
 func Unmarshal(p any, data string) (err error) {
 	defer recoverAs(&err)
 	v := reflect.ValueOf(p).Elem()
-	if !IsBinary(v.Type()) {
+	_, hasMethod := p.(encoding.BinaryUnmarshaler) // faster than IsBinary, and each Get asks
+	if !hasMethod && v.Kind() != reflect.Pointer || !IsBinary(v.Type()) {
 		return json.Unmarshal([]byte(data), p)
 	}
 	if v.Kind() == reflect.Pointer {

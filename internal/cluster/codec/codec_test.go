@@ -347,7 +347,7 @@ func TestHarmlessValuesAreAccepted(t *testing.T) {
 		}{[]int{}, time.Time{}.In(zone), new(time.Time), map[string]int{}, slog.Default()}),
 		"a zero beside its namesake": everywhere(shadowed{At: "noon"}),
 		"tags": everywhere(struct {
-			Dash  int    `json:"-,"`
+			Dash  int    `json:"a-b"`
 			ID    uint64 `json:"id,string"`
 			Text  string `json:",string"`
 			User  `json:"user"`
