@@ -74,9 +74,12 @@ func (m *Machine) arrive() {
 
 // sendDirectly sends a message to up to maxDirect alive, suspect or dead members.
 // Dead ones are included, because a member may be dead in our table only because
-// our old address did not work.
+// our old address did not work. So are those that have just left, because they may
+// be moving, too: they get no gossip, and would keep our old address if it works.
 func (m *Machine) sendDirectly(body []byte) {
-	for _, x := range m.sample(maxDirect, nil, receivesGossip) {
+	moveTime := 2 * spreadTime(m.params.GossipInterval, m.Len())
+	isReceiver := func(x *member) bool { return receivesGossip(x) || m.clock.since(x.since) < moveTime }
+	for _, x := range m.sample(maxDirect, nil, isReceiver) {
 		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: body})
 	}
 }

@@ -48,6 +48,34 @@ func TestMove(t *testing.T) {
 	}
 }
 
+// Two members move at nearly the same time. If one misses the other's leave message,
+// and still reaches the old address, it takes the new one for a second process.
+func TestMoveIsSentToMovingMember(t *testing.T) {
+	for after, want := range map[time.Duration]int{300 * time.Millisecond: 1, 5 * time.Second: 0} {
+		m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+		m.addMembers("b", "c")
+		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "b"})
+		m.tickAfter(after)
+		m.Move(m.now, addrOf(9))
+		if direct, _ := messagesTo(m.takeOutput(), "b"); len(direct) != want {
+			t.Errorf("%v after its leave, b gets %v, want %d messages", after, direct, want)
+		}
+	}
+}
+
+// Member b moves because this node does not reach it, and has declared it dead. A
+// helper might still get an ack from the old address, so that must not be asked.
+func TestMoveOfDeadMemberIsAccepted(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+	m.addMembers("b", "c")
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "c"})
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "b"})
+	m.Alive(m.now, aliveOf("b", 9, 2))
+	if x, _ := m.Lookup("b"); x.Addr != addrOf(9) || x.State != Alive {
+		t.Errorf("b is %v at %v, want it alive at the new address", x.State, x.Addr)
+	}
+}
+
 // A node without other members sends no leave message.
 func TestMoveAlone(t *testing.T) {
 	m := newTestMachine(t)

@@ -1,7 +1,6 @@
 package swim
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"strings"
@@ -28,6 +27,7 @@ import (
 //	~          the incarnation is stored, but there is no other effect
 //	x y        the state becomes x, the event is y, and there is a broadcast
 //	alive      the member stays alive, and its new incarnation is broadcast
+//	left       the state becomes left without a second event, and there is a broadcast
 //	confirmed  the claim confirms the suspicion, and is broadcast
 //	refuted    this node announces itself with the claim's incarnation + 1
 //	-          no effect
@@ -55,7 +55,7 @@ suspect      left     -                 left departed     left departed     left
 dead         alive    -                 -                 alive joined      alive joined      !
 dead         suspect  -                 -                 -                 -                 !
 dead         dead     -                 -                 ~                 ~                 !
-dead         left     -                 -                 ~                 ~                 !
+dead         left     -                 left              left              left              !
 
 left         alive    -                 -                 alive joined      alive joined      !
 left         suspect  -                 -                 -                 -                 !
@@ -156,9 +156,6 @@ func outcome(t *testing.T, member, claim string, inc uint32) string {
 func describe(t *testing.T, before, after Member, isKnown bool, inc uint32, out *Output) string {
 	wasKnown := before.Name != ""
 	changed := wasKnown && after.State != before.State
-	if before.State == Dead && len(out.Queued) == 1 && bytes.Equal(out.Queued[0].Body, (&wire.Dead{Incarnation: inc, Node: before.Name, From: before.Name}).Append(nil)) {
-		out.Queued = nil // see TestForceRemoveIsPassedOn
-	}
 	announced := after.Incarnation != before.Incarnation && len(out.Queued) > 0
 	var words []string
 	if isKnown && (!wasKnown || changed || announced) {
