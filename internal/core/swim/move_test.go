@@ -2,6 +2,7 @@ package swim
 
 import (
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -159,6 +160,47 @@ func TestPingedBy(t *testing.T) {
 	m.Move(m.now, addrOf(9))
 	if m.PingedBy().IsValid() {
 		t.Error("a ping to the former address counts")
+	}
+}
+
+// Node a asks b for an echo at another address of its host. All packets are in plain
+// text, so no reply may be longer than its cause.
+func TestEcho(t *testing.T) {
+	other := addrOf(9)
+	for _, isReached := range []bool{true, false} {
+		a := newTestMachine(t)
+		a.addMembers("b")
+		b := &testMachine{TB: t, Machine: New(defaultParams(), rand.New(rand.NewPCG(1, 2))), now: a.now}
+		b.Start(b.now, Identity{Name: "b", Addr: addrOf(2), Versions: ourVersions})
+		b.Alive(b.now, aliveOf("a", 1, 1))
+		b.takeOutput()
+		// receive decodes the only packet of a machine, which must go to an address.
+		receive := func(of *testMachine, source, to netip.AddrPort, message interface{ Decode([]byte) error }) Arrival {
+			t.Helper()
+			packets := of.takeOutput().Packets
+			if len(packets) != 1 || packets[0].To.Addr != to || message.Decode(packets[0].Body[1:]) != nil {
+				t.Fatalf("the packets are %+v, want a %T to %v", packets, message, to)
+			}
+			return Arrival{Peer: Peer{Addr: source}, MaxReply: len(packets[0].Body)}
+		}
+
+		a.Echo(a.now, a.table.find("b").Identity, other.Addr(), time.Second, make(chan Answer))
+		request, ping, ack := new(wire.IndirectPing), new(wire.Ping), new(wire.Ack)
+		b.IndirectPing(b.now, receive(a, other, addrOf(2), request), request)
+		from := receive(b, addrOf(2), other, ping)
+		var answers []Answer
+		if isReached {
+			a.Ping(a.now, from, ping, nil)
+			receive(a, other, addrOf(2), ack)
+			b.Ack(b.now, ack)
+			receive(b, addrOf(2), other, ack)
+			a.Ack(a.now, ack)
+			answers = append(answers, a.takeOutput().Answers...)
+		}
+		a.run(2*time.Second, func(out *Output) { answers = append(answers, out.Answers...) })
+		if len(answers) != 1 || answers[0].OK != isReached {
+			t.Errorf("b reaches the address: %t; the answers are %+v", isReached, answers)
+		}
 	}
 }
 
