@@ -27,6 +27,7 @@ func TestTwoNetworks(t *testing.T) {
 		"a VPN comes up late":            startBeforeVPN,
 		"a host gets another address":    renumber,
 		"the second network has a route": failOver,
+		"a member lacks the VPN":         joinWithoutVPN,
 	} {
 		tests.Go(func() {
 			t.Run(name, func(t *testing.T) {
@@ -78,6 +79,22 @@ func failOver(n *twoNetworks) {
 	h := n.hosts[2]
 	h.Shell("ip link del eth0")
 	h.Addr = n.publicAddr[h]
+}
+
+// joinWithoutVPN adds a host that has only the second network. The others move there.
+func joinWithoutVPN(n *twoNetworks) {
+	n.startAll(n.hosts[:2])
+	before := n.countMoves()
+	n.hosts[2].Shell("ip link del eth0")
+	for _, h := range n.hosts {
+		h.Addr = n.publicAddr[h]
+	}
+	n.seeds = []string{n.hosts[0].Addr}
+	n.startAll(n.hosts[2:])
+	n.awaitAddresses()
+	if moves := n.countMoves() - before; moves != 2 {
+		n.t.Errorf("the members have changed their addresses %d times, want twice", moves)
+	}
 }
 
 // twoNetworks is a deployment in a VPN. Its client writes over a second, public
