@@ -17,12 +17,12 @@ type Restorer struct {
 	Names map[uint32]string
 	Late  map[uint32]bool
 
-	HasOrigin  bool          // false if a version before 0.1.0 has written the records
+	HasOrigin  bool          // false if the records have none of originID, as the oldest stored data
 	Age        Age           // of the latest record of originID
 	CutOff     time.Duration // of the same record: the time since the latest contact
 	Forgotten  map[uint32]uint64
 	Annotation string     // "" if the latest write has none
-	Retention  *Retention // the latest one; nil in the records of releases before 0.5.0
+	Retention  *Retention // the latest one; nil if the records have none
 }
 
 // StoredMap is a map in the records.

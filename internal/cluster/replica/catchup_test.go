@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -188,19 +189,21 @@ func TestHandoverNeedsEvidence(t *testing.T) {
 func TestLateAnswerInHandover(t *testing.T) {
 	g := newGroup(t, 3, Map)
 	g.lose = func(int, int, []byte) bool { return true }
-	g.put(0, "k", "v")
+	g.fill(0, 5000, "v") // too many for a push, so Confirm begins a comparison
 	m := g.members[0]
 	m.Confirm(g.time(0))
-	witness := 1
-	if g.spaces[0].handover.TokenFor("m1") == 0 {
-		witness = 2
-	}
-	token := g.spaces[0].handover.TokenFor(name(witness))
-	g.members[witness].sendDigests(format.Route{To: "m0", Token: token}, 0, []format.Digest{{Space: g.spaces[0].Ref, State: format.Complete}})
-	m.Left(g.time(0), name(witness))
-	g.must(m.Receive(g.time(0), g.members[witness].Take().Messages[0].Msg[len(Prefix):]))
-	if g.spaces[0].handover.TokenFor(name(witness)) != 0 {
-		t.Error("the round continues")
+	sent := m.Take().Messages
+	i := slices.IndexFunc(sent, func(msg Message) bool { return format.Kind(msg.Msg[len(Prefix)]) == format.Digests })
+	request, err := format.Decode(sent[i].Msg[len(Prefix):])
+	g.must(err)
+	witness := g.members[slices.IndexFunc(g.members, func(w *Member) bool { return w.Self == sent[i].To })]
+	witness.sendDigests(format.Route{To: "m0", Token: request.Token}, 0, []format.Digest{{Space: g.spaces[0].Ref, State: format.Complete}})
+	m.Left(g.time(0), witness.Self)
+	g.must(m.Receive(g.time(0), witness.Take().Messages[0].Msg[len(Prefix):]))
+	for _, msg := range m.Take().Messages {
+		if next, _ := format.Decode(msg.Msg[len(Prefix):]); next.Token == request.Token {
+			t.Errorf("the round continues with %+v", next)
+		}
 	}
 }
 

@@ -34,9 +34,9 @@ func (ts transfers) isRequestedFrom(addr netip.AddrPort) bool {
 func (ts transfers) isReceiving() bool { return ts.has(arriving) || ts.has(merging) }
 
 // A Transfer is a push/pull for which a node waits. It does so even if it has the
-// state already, for two reasons. A new node of an earlier release or of
-// hashicorp/memberlist counts as a holder, and is usually the first to answer. And
-// the nodes of a first start may have loaded data from their disks.
+// state already, for two reasons. A new node of hashicorp/memberlist counts as a
+// holder, and is usually the first to answer. And the nodes of a first start may
+// have loaded data from their disks.
 type Transfer struct {
 	phase     phase
 	with      netip.AddrPort // the address that has accepted the stream

@@ -6,7 +6,7 @@ package statesync
 // between is in neither, because gossip spreads it within milliseconds. So a
 // newcomer pulls the application's state once more, when the members know it.
 //
-// The pull is a push/pull with an empty request, so any version answers it. With
+// The pull is a push/pull with an empty request, so every node answers it. With
 // members in the request, a seed that has just restarted would be ready without a
 // state. There is no pull if the join has brought no state, or if it was slow.
 // The other side is in catchup_answer.go.
