@@ -33,6 +33,7 @@ func (n *MockNetwork) NewTransport(name string) *MockTransport {
 		packets: make(chan *Packet, memnet.InboxSize),
 	}
 	t.node = n.net.Attach(name, t.addr, t.enqueue)
+	emulation.SetNeighbors(t, t.node)
 	return t
 }
 

@@ -18,8 +18,8 @@ import (
 
 // setup is a configuration, and a network that it is meant for.
 type setup struct {
-	name  string
-	apply func(*memberlist.Config)
+	name   string
+	change func(*memberlist.Config)
 }
 
 var setups = []setup{
@@ -31,6 +31,13 @@ var setups = []setup{
 		conf.Transport = narrowTransport{conf.Transport, emulation.SeedOf(conf.Transport), 0}
 	}},
 	{"large-broadcasts", func(conf *memberlist.Config) { conf.LargeBroadcastSize = 1 << 20 }},
+}
+
+// apply changes the configuration of a member. Members also start, and write, while
+// they are cut off.
+func (s setup) apply(conf *memberlist.Config) {
+	conf.MayStartEmpty = true
+	s.change(conf)
 }
 
 // setupOf returns the setup of a history.

@@ -21,10 +21,23 @@ func (n *Node) startWait() error {
 	switch verdict, _ := n.joiner().Verdict(); {
 	case n.numMembers.Load() > 1 && !n.foundMember() && !verdict.Reached:
 		return n.unreachedReason()
-	case verdict.IsStuck, n.conf.StrictBootstrap && !verdict.Ready():
+	case verdict.IsStuck, verdict.IsUnheard(), n.conf.StrictBootstrap && !verdict.Ready():
 		return verdict.Reason
 	}
-	return nil
+	return n.replicasWait()
+}
+
+// replicasWait returns the living members with maps for which Start waits in vain, or nil.
+func (n *Node) replicasWait() error {
+	n.mu.Lock()
+	names := n.store.SilentReplicas()
+	n.mu.Unlock()
+	if len(names) == 0 {
+		return nil
+	}
+	const maxNamed = 10
+	return fmt.Errorf("this node lacks maps, and does not start without them while the members %.64q do not answer: "+
+		"check the firewalls, stop those members, or set Config.MayStartEmpty if the maps refill themselves", names[:min(len(names), maxNamed)])
 }
 
 // reportWaits updates the problems of all waits.
@@ -32,20 +45,27 @@ func (n *Node) reportWaits() {
 	n.reportReadiness()
 }
 
-// reportReadiness updates the problem for the reasons of checkServes. The Memberlist
-// reports its own reasons.
+// reportReadiness updates the problem of a node whose Memberlist is ready. Otherwise the
+// Memberlist has that problem itself.
 func (n *Node) reportReadiness() {
-	if list := n.Memberlist(); list != nil && list.CheckReady() == nil {
-		if err := n.checkServes(); err != nil {
-			n.problems.Set(diagnose.NotReady, "", diagnose.NotReadyText(err))
-			return
-		}
+	if list := n.Memberlist(); list == nil || list.CheckReady() != nil {
+		n.problems.Clear(diagnose.NotReady, "")
+	} else if err := n.replicasWait(); err != nil {
+		n.problems.Warn(diagnose.NotReady, "", diagnose.NotReadyText(err))
+	} else if err := n.checkServes(); err != nil {
+		n.problems.Set(diagnose.NotReady, "", diagnose.NotReadyText(err))
+	} else {
+		n.problems.Clear(diagnose.NotReady, "")
 	}
-	n.problems.Clear(diagnose.NotReady, "")
 }
 
-// interrupted returns the error of a call whose ctx is done while it waits for Start.
-func (n *Node) interrupted(ctx context.Context) error { return withWait(ctx.Err(), n.startWait()) }
+// interrupted returns the error of a call that waits for Start, or nil unless ctx is done.
+func (n *Node) interrupted(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	return withWait(ctx.Err(), n.startWait())
+}
 
 // withWait adds the reason of a wait to the error of a call that has failed meanwhile.
 // It returns err itself if either is nil.

@@ -75,8 +75,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready"
           description: >-
-            The problem not_ready on its status page says why. The node may be
-            waiting for a seed or for the state, as with StrictBootstrap. Or no
+            The problem not_ready on its status page says why, and how to go on.
+            The node may be waiting for a silent seed or for the state. Or no
             member reaches it: then it also has the problem not_reached.
 
       - alert: MemberlistMembersLost

@@ -58,7 +58,7 @@ func (l *History) joinProblems(n *Node) (all []Problem) {
 			continue
 		}
 		p := newProblem(f.code, f.time, "This node could not join %s: %s", text, f.sentence())
-		if !met && p.Severity == Info {
+		if !met && !n.IsUnheard && p.Severity == Info {
 			p.Severity = Warning
 		}
 		all = append(all, p)
@@ -90,5 +90,5 @@ func (n *Node) foundingProblems() []Problem {
 	}
 	return []Problem{newProblem(StartedAlone, n.Founded, "This node has started a new cluster without an answer from %s. "+
 		"If a cluster runs there, this node lacks its state, and a rolling deploy would lose it. "+
-		"Config.StrictBootstrap prevents that.", enumerate(unheard))}
+		"Config.StrictBootstrap prevents that, and so does discover.Run without Config.MayStartEmpty.", enumerate(unheard))}
 }

@@ -20,7 +20,7 @@ const (
 	// whoever runs at its addresses, as its user has asked.
 	polled kind = iota
 	// called are the arguments of Join and JoinMissing, successful or not, for as
-	// long as they matter to readiness. They are retried only with StrictBootstrap.
+	// long as they matter to readiness. Only a strict or cautious node retries them.
 	called
 	// remembered are the arguments of the successful calls of Join. The user
 	// has asked only once, so they are tried only after members have gone.
@@ -44,6 +44,7 @@ type source struct {
 
 	// Guarded by Joiner.mu:
 	seeds        seeds
+	hasAdopted   bool        // the kind called: a polled source has ended, and has left its seeds to it
 	latest       *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
 	addedAt      time.Time   // when Poll has added it
 	answeredAt   time.Time   // when it has first returned addresses; zero before
@@ -180,7 +181,8 @@ func searchOf(sources []*source) (sum Search) {
 		case s.kind != polled:
 		case r == nil && s.answeredAt.IsZero():
 			waiting = true
-			sum.Due, sum.Failure = latest(sum.Due, s.addedAt.Add(sourceTimeout)), errNoAnswerYet
+			sum.Due = latest(sum.Due, s.addedAt.Add(sourceTimeout))
+			sum.Failure, sum.Unknown = errNoAnswerYet, errNoAnswerYet
 		case r == nil:
 			waiting = true
 			sum.AnsweredAt = latest(sum.AnsweredAt, s.answeredAt)
@@ -190,6 +192,9 @@ func searchOf(sources []*source) (sum Search) {
 			sum.Invalid = append(sum.Invalid, r.invalid...)
 			sum.Err = errors.Join(sum.Err, r.err())
 			sum.Failure = cmp.Or(sum.Failure, r.sourceErr)
+			if !onlyNotFound(r.sourceErr) {
+				sum.Unknown = cmp.Or(sum.Unknown, r.sourceErr)
+			}
 			alone = alone && r.alone && !r.found.usesDNS()
 		}
 	}

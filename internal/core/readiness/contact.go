@@ -23,6 +23,7 @@ const answerTime = time.Second
 type Source struct {
 	Err     error // all errors of their latest attempts, including those of joins
 	Failure error // why one has returned no addresses so far, or in its latest attempt
+	Unknown error // the same, unless a name does not exist: SRV records may list only ready members
 
 	// Of those whose first attempt has not ended; zero if there is none:
 	Due        time.Time // the latest time at which one can still give its first answer
@@ -130,7 +131,7 @@ func (m *Machine) aloneUntil() time.Time {
 
 // aloneReason says what a lone node waits for.
 func (m *Machine) aloneReason() error {
-	if err := m.strictReason(); err != nil && !m.hasState {
+	if err := m.seedsReason(); err != nil && err != errPinging && !m.hasState {
 		return err
 	}
 	f := &m.facts

@@ -46,7 +46,7 @@ func newRound(now time.Time, age time.Duration) round {
 
 // ask asks the peers that are due, those first that have waited longest.
 func (s *survey) ask(c *clock, out *Output) {
-	idle := s.where(func(p *peer) bool { return !p.isAsked && (p.isMember || p.isSeed) && p.holding() != Self })
+	idle := s.where(func(p *peer) bool { return !p.isAsked && s.mayContact(p) && p.holding() != Self })
 	if len(idle) == 0 {
 		return
 	}

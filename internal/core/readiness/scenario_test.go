@@ -52,11 +52,14 @@ func peerOf(name string) Peer {
 }
 
 // seedOf returns a seed with an address for each letter. One that ends with ? does
-// not resolve, and the lookup of one that ends with ... has not ended.
+// not exist, the lookup of one that ends with ! fails, and that of one that ends with
+// ... has not ended.
 func seedOf(text string) Seed {
 	switch {
 	case strings.HasSuffix(text, "?"):
-		return Seed{Text: text, Err: errors.New("no such host")}
+		return Seed{Text: text, Err: errors.New("no such host"), IsNotFound: true}
+	case strings.HasSuffix(text, "!"):
+		return Seed{Text: text, Err: errors.New("server misbehaving")}
 	case strings.HasSuffix(text, "..."):
 		return Seed{Text: text}
 	}
@@ -106,7 +109,7 @@ func (s *scenario) do(words []string) {
 func (s *scenario) changeNode(verb string, args []string) bool {
 	f := &s.facts
 	switch verb {
-	case "start": // [strict] [no-delegate]
+	case "start": // [strict | cautious] [no-delegate]
 		now := time.Unix(1e9, 0)
 		s.process = process{
 			m: New(now, slices.Contains(args, "strict")), begun: now, now: now,
@@ -114,6 +117,7 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 			acks: make(map[netip.AddrPort]bool), failures: make(map[netip.AddrPort]int),
 		}
 		*f = Facts{Since: now, Received: now, Self: peerOf("a").Addr, NeedsState: !slices.Contains(args, "no-delegate")}
+		f.IsCautious = slices.Contains(args, "cautious")
 		f.Members = func() []Peer { return s.members }
 		f.Seeds = func() []Seed { return s.seeds }
 	case "wait": // DURATION
@@ -140,7 +144,7 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 	case "source": // pending, fails or answers
 		f.Source = map[string]Source{
 			"pending": {Due: s.now.Add(30 * time.Second), Failure: errors.New("no answer yet")},
-			"fails":   {Err: errors.New("API error"), Failure: errors.New("API error")},
+			"fails":   {Err: errors.New("API error"), Failure: errors.New("API error"), Unknown: errors.New("API error")},
 		}[args[0]]
 	default:
 		return false

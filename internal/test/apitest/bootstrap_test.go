@@ -25,6 +25,8 @@ type bootstrap struct {
 	*testbed.Bed
 	t   *testing.T
 	log nodetest.LogRecorder // the warnings of all
+
+	isDNSDown atomic.Bool // see useDNS
 }
 
 func inBootstrap(t *testing.T, f func(*bootstrap)) {
@@ -81,7 +83,7 @@ func TestLoneStartNamesSilentSeed(t *testing.T) {
 		b.create("silent", new(nodetest.App))
 		b.Transport("free").Shutdown()
 		b.Partition([]string{"silent"})
-		m := b.create("a", new(nodetest.App))
+		m := b.create("a", new(nodetest.App), mayStartEmpty)
 		b.discover(m, "a", "free", "silent")
 		b.wantReady(m, 10*time.Second+time.Millisecond)
 		synctest.Wait()
@@ -266,7 +268,7 @@ func TestJoinAfterLeaveJoinsOnce(t *testing.T) {
 
 func TestLoneStartNamesFailedSource(t *testing.T) {
 	inBootstrap(t, func(b *bootstrap) {
-		m := b.create("a", new(nodetest.App))
+		m := b.create("a", new(nodetest.App), mayStartEmpty)
 		go discover.Run(b.t.Context(), m, func(context.Context) ([]string, error) { return nil, errors.New("registry is down") })
 		b.wantReady(m, time.Minute)
 		if time.Sleep(time.Hour); !strings.Contains(warningOf(m, memberlist.CodeStartedAlone), "registry is down") {

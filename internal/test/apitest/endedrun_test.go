@@ -118,7 +118,7 @@ func TestEndOfRunKeepsWarningOfLoneStart(t *testing.T) {
 	for name, source := range map[string]discover.Source{"fails": failingSource, "hangs": hangingSource} {
 		t.Run(name, func(t *testing.T) {
 			inBootstrap(t, func(b *bootstrap) {
-				m := b.create("a", new(nodetest.App))
+				m := b.create("a", new(nodetest.App), mayStartEmpty)
 				runFor(5*time.Second, m, source)
 				b.wantReady(m, 5*time.Second+time.Millisecond) // no later than a node without seeds
 				if time.Sleep(time.Hour); !strings.Contains(warningOf(m, memberlist.CodeStartedAlone), adviceOnRun) {

@@ -32,6 +32,8 @@ type fleet struct {
 	sent    atomic.Int64   // bytes, by all pods
 	crashed sync.WaitGroup // closes the nodes of crashed pods
 
+	mayStartEmpty bool // Config.MayStartEmpty of the next pods
+
 	mu               sync.Mutex
 	pods             []*pod          // those that run, the oldest first
 	ready            []*pod          // those that get requests
@@ -88,6 +90,7 @@ func (f *fleet) sleepAbout(mean time.Duration) {
 func (f *fleet) start(name string) *pod {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Label, conf.LogOutput = name, "shop", io.Discard
+	conf.MayStartEmpty = f.mayStartEmpty
 	conf.Transport = meteredTransport{f.Transport(name), &f.sent}
 	p := &pod{Node: cluster.New(conf, f.options), name: name}
 	p.ctx, p.exit = context.WithCancel(context.Background())

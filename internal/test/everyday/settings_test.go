@@ -53,8 +53,10 @@ func setTheme(ttl time.Duration) condition {
 	}
 }
 
-// scaleUpInPartition starts two pods that at first reach only each other.
+// scaleUpInPartition starts two pods that at first reach only each other, and may
+// start a cluster of their own.
 func scaleUpInPartition(f *fleet) {
+	f.mayStartEmpty = true
 	f.Partition([]string{"w0", "w1", "w2"})
 	var starts sync.WaitGroup
 	for _, name := range []string{"w3", "w4"} {

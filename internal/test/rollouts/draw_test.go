@@ -12,19 +12,17 @@ import (
 
 const ms = time.Millisecond
 
-// drawPlan returns the plan of a seed. With strict, all members have seeds, and
-// some new hosts are behind a firewall.
-func drawPlan(seed uint64, store storeKind, strict bool) plan {
+// drawPlan returns the plan of a seed. If the processes wait for their seeds, some new
+// hosts are behind a firewall. If they are strict, all members have seeds.
+func drawPlan(seed uint64, store storeKind, b bootstrap) plan {
 	r := rand.New(rand.NewPCG(seed, 1))
 	p := plan{program: drawProgram(r, store), network: drawNetwork(r), schedule: drawSchedule(r)}
 	p.Preset = testbed.DrawPreset(seed)
 	p.seeding = drawSeeding(r, p.newAddress)
-	if strict {
-		p.strict = true
-		p.firewall = p.newAddress && chance(r, 25)
-		if p.seeds == firstHost {
-			p.seeds = twoHosts
-		}
+	p.bootstrap = b
+	p.firewall = p.waitsForSeeds() && p.newAddress && chance(r, 25)
+	if p.strict && p.seeds == firstHost {
+		p.seeds = twoHosts
 	}
 	drawChange(r, &p)
 	p.company = drawCompany(r, p.seeds)

@@ -129,7 +129,7 @@ func TestSoleSeedHistories(t *testing.T) {
 		all := newSummary()
 		for _, seed := range test.seeds {
 			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-				play(t, seed, drawPlan(seed, delegateStore, false), (*history).deployAndChange, all)
+				play(t, seed, drawPlan(seed, delegateStore, bootstrap{mayStartEmpty: true}), (*history).deployAndChange, all)
 			})
 		}
 		for got := range all.exceptions {
@@ -156,18 +156,20 @@ func TestStrictBootstrapStopsRollout(t *testing.T) {
 	}
 }
 
-// TestStrictBootstrapWaitsBehindFirewall has new hosts that are seeds themselves,
-// but do not reach the old ones. The rollout must go on without the firewall.
-func TestStrictBootstrapWaitsBehindFirewall(t *testing.T) {
+// TestRolloutWaitsBehindFirewall has new hosts that are seeds themselves, but do not
+// reach the old ones. The rollout must go on without the firewall.
+func TestRolloutWaitsBehindFirewall(t *testing.T) {
 	t.Parallel()
 	for _, store := range []storeKind{delegateStore, clusterMap} {
-		t.Run(string(store), func(t *testing.T) {
-			t.Parallel()
-			p := ordinary()
-			p.store, p.strict = store, true
-			behindFirewall(&p)
-			playPlan(t, p).wantNoExceptions(t)
-		})
+		for _, strict := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, strict %v", store, strict), func(t *testing.T) {
+				t.Parallel()
+				p := ordinary()
+				p.store, p.strict = store, strict
+				behindFirewall(&p)
+				playPlan(t, p).wantNoExceptions(t)
+			})
+		}
 	}
 }
 

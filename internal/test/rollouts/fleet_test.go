@@ -124,7 +124,7 @@ func (f *fleet) successor(slot int) *process {
 
 func (f *fleet) environment(ctx context.Context, p *process) environment {
 	conf := f.config(ctx, p.host, p.name, &p.log)
-	conf.StrictBootstrap = f.plan.strict
+	conf.StrictBootstrap, conf.MayStartEmpty = f.plan.strict, f.plan.mayStartEmpty
 	conf.Events = &nodetest.App{Join: func(n *memberlist.Node) { p.noteMember(n.Name, f.keepers) }}
 	return environment{
 		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), meter: f.meter, isJoining: &p.isJoining,

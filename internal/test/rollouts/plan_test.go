@@ -30,9 +30,9 @@ func (p plan) copyTime() time.Duration { return p.Encoding + p.Link.transferTime
 // program is what the members run. The fields of plans that have a String method
 // are exported, because fmt calls it only then.
 type program struct {
-	store   storeKind
-	Preset  testbed.Preset
-	strict  bool // Config.StrictBootstrap
+	store  storeKind
+	Preset testbed.Preset
+	bootstrap
 	labeled bool // Config.Label is set
 	bytes   int  // size of the data before the first rollout
 
@@ -44,6 +44,15 @@ type program struct {
 	nilIfEmpty bool          // LocalState returns nil for an empty store
 	Encoding   time.Duration // how long LocalState takes for a store with data
 }
+
+// bootstrap is the settings that decide when a process starts a cluster.
+type bootstrap struct {
+	strict        bool // Config.StrictBootstrap
+	mayStartEmpty bool // Config.MayStartEmpty
+}
+
+// waitsForSeeds reports whether a process starts no cluster while a seed is silent.
+func (p program) waitsForSeeds() bool { return p.strict || !p.mayStartEmpty && !p.joinLoop }
 
 type storeKind string
 

@@ -41,18 +41,20 @@ func TestRandomRollouts(t *testing.T) {
 	for _, test := range []struct {
 		name      string
 		store     storeKind
-		strict    bool
+		bootstrap bootstrap
 		histories int
 		excused   float64 // percentage of them that usually need any exception
 	}{
-		{"delegate", delegateStore, false, longtest.Runs(10, 130), 11},
-		{"map", clusterMap, false, longtest.Runs(3, 20), 18},
-		{"strict delegate", delegateStore, true, longtest.Runs(7, 80), 3},
-		{"strict map", clusterMap, true, longtest.Runs(2, 15), 4},
+		{"delegate", delegateStore, bootstrap{}, longtest.Runs(7, 90), 11},
+		{"map", clusterMap, bootstrap{}, longtest.Runs(2, 15), 18},
+		{"delegate that may start empty", delegateStore, bootstrap{mayStartEmpty: true}, longtest.Runs(3, 40), 11},
+		{"map that may start empty", clusterMap, bootstrap{mayStartEmpty: true}, longtest.Runs(1, 5), 18},
+		{"strict delegate", delegateStore, bootstrap{strict: true}, longtest.Runs(7, 80), 3},
+		{"strict map", clusterMap, bootstrap{strict: true}, longtest.Runs(2, 15), 4},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			planOf := func(seed uint64) plan { return drawPlan(seed, test.store, test.strict) }
+			planOf := func(seed uint64) plan { return drawPlan(seed, test.store, test.bootstrap) }
 			usual := longtest.Allowance{Reason: "any exception", Percent: test.excused}
 			isInDoubt := func(s *summary) bool { return usual.IsInDoubt(len(s.excused), s.histories) }
 			playSeedsWhile(t, test.histories, isInDoubt, planOf, (*history).deployAndChange).checkShares(t, usual)

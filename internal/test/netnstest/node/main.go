@@ -1,6 +1,6 @@
 // Command node is a member with the default settings and a status page, for
-// tests between hosts. It prints a line when Start has returned, and keeps
-// serving its page if Start has failed. SIGTERM makes it leave.
+// tests between hosts. It prints a line when Start has returned, and serves
+// its page before that, and if Start has failed. SIGTERM makes it leave.
 package main
 
 import (
@@ -33,6 +33,7 @@ func main() {
 	pem := flag.String("pem", "", "with -tcp, a file with the authority, a certificate and its key")
 	failing := flag.Bool("failing", false, "let the health check fail")
 	plain := flag.Bool("plain", false, "do not use package cluster")
+	value := flag.String("put", "", "a value to put into the map after the start")
 	flag.Parse()
 	if *failing {
 		opts.Check = func(context.Context) error { return errors.New("the database does not answer") }
@@ -50,7 +51,7 @@ func main() {
 	if *plain {
 		runPlain(ctx, conf, opts.Seeds)
 	} else {
-		runCluster(ctx, conf, opts)
+		runCluster(ctx, conf, opts, *value)
 	}
 }
 
@@ -72,14 +73,16 @@ func servePage(list *memberlist.Memberlist) {
 }
 
 // runCluster runs a cluster.Node. With a folder, it keeps writing to a map.
-func runCluster(ctx context.Context, conf *memberlist.Config, opts cluster.Options) {
+func runCluster(ctx context.Context, conf *memberlist.Config, opts cluster.Options, value string) {
+	opts.Created = func(list *memberlist.Memberlist) { go servePage(list) }
 	node := cluster.New(conf, opts)
 	values := cluster.OpenMap[string](node, "values")
 	started := node.Start(ctx)
-	if list := node.Memberlist(); list != nil {
-		go servePage(list)
+	if value != "" {
+		started = errors.Join(started, values.Put("value", value))
 	}
-	fmt.Println("started:", started)
+	value, _ = values.Get("value")
+	fmt.Printf("started: %v, with the value %q\n", started, value)
 	for i := 0; opts.Dir != "" && ctx.Err() == nil; i++ {
 		_ = values.Put(fmt.Sprint(i%100), fmt.Sprintf("%01000d", i))
 		time.Sleep(100 * time.Millisecond)

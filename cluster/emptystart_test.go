@@ -1,0 +1,53 @@
+package cluster
+
+// This file checks that Start does not end with maps that are empty only because the
+// node is cut off. Package apitest has the faults that also concern a Delegate.
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// startWithin returns the result of Start with a timeout.
+func startWithin(n *Node, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return n.Start(ctx)
+}
+
+// A start that waits writes to its Dir, too. Those records are not the cluster's data.
+func TestRestartDoesNotEndWaitForSeed(t *testing.T) {
+	t.Parallel()
+	runWithDisk(t, 1, Options{Rejoin: true}, func(t *testing.T, c *testCluster) {
+		c.net.Partition([]string{"n0"})
+		killed := t.TempDir()
+		time.AfterFunc(time.Minute, func() {
+			if err := os.CopyFS(killed, os.DirFS(c.dir+"/a")); err != nil {
+				t.Error(err)
+			}
+		})
+		for i, dir := range []string{c.dir + "/a", c.dir + "/a", killed} {
+			n := c.new("a")
+			n.opts.Dir = dir
+			OpenMap[price](n, "prices").Put("default", price{1})
+			if err := startWithin(n, 2*time.Minute); !strings.Contains(fmt.Sprint(err), c.net.Addr("n0")) {
+				t.Fatalf("start %d returns %v", i+1, err)
+			}
+		}
+	})
+}
+
+func TestDirThatHasRunStartsBesideSilentSeed(t *testing.T) {
+	t.Parallel()
+	runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
+		c.nodes[1].Close()
+		c.net.Partition([]string{"n0"})
+		if err := startWithin(c.new("n1"), 11*time.Second); err != nil {
+			t.Error(err)
+		}
+	})
+}

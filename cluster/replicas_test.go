@@ -1,0 +1,127 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// startReplica starts the member "old", which has the only replica of the prices.
+func (c *testCluster) startReplica() *Node {
+	old := c.new("old")
+	prices := OpenMap[price](old, "prices")
+	c.mustStart(old)
+	prices.Put("tea", price{3})
+	time.Sleep(15 * time.Second)
+	return old
+}
+
+// cutOffReplica sets whether the hosts "old" and "new" reach only the others.
+func (c *testCluster) cutOffReplica(isCut bool) {
+	c.net.Link("old", "new").Set(memberlisttest.Conditions{Cut: isCut})
+	c.net.Link("new", "old").Set(memberlisttest.Conditions{Cut: isCut})
+}
+
+func TestStartWaitsForOnlyReplica(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		c.startReplica()
+		c.cutOffReplica(true)
+		var log nodetest.SafeBuffer
+		n := c.newWith("new", func(conf *memberlist.Config) { conf.LogOutput = &log })
+		prices, started := OpenMap[price](n, "prices"), make(chan error, 1)
+		go func() { started <- n.Start(t.Context()) }()
+		if time.Sleep(3 * time.Minute); len(started) > 0 {
+			t.Fatalf("Start returns %v with %d prices", <-started, prices.Len())
+		}
+
+		isWarning := func(p memberlist.Problem) bool {
+			return p.Code == memberlist.CodeNotReady && p.Severity == memberlist.SeverityWarning && strings.Contains(p.Text, `"old"`)
+		}
+		if problems := n.Memberlist().Problems(); !slices.ContainsFunc(problems, isWarning) {
+			t.Errorf("the problems are %v", problems)
+		}
+		if !strings.Contains(log.String(), "stop those members, or set Config.MayStartEmpty") {
+			t.Errorf("the log lacks the ways out:\n%s", log.String())
+		}
+
+		c.cutOffReplica(false)
+		c.eventually(10*time.Second, "Start returns", func() bool { return len(started) > 0 })
+		if err := <-started; err != nil || prices.Len() != 1 || slices.ContainsFunc(n.Memberlist().Problems(), isWarning) {
+			t.Errorf("Start returns %v with %d prices, and the problems %v", err, prices.Len(), n.Memberlist().Problems())
+		}
+	})
+}
+
+// The Dir has run, but with a program that lacked the map.
+func TestRestartDoesNotEndWaitForReplica(t *testing.T) {
+	t.Parallel()
+	runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
+		c.startReplica()
+		c.start("new").Close()
+		c.cutOffReplica(true)
+		for range 2 {
+			n := c.new("new")
+			OpenMap[price](n, "prices")
+			if err := startWithin(n, time.Minute); !strings.Contains(fmt.Sprint(err), `"old"`) {
+				t.Fatalf("Start returns %v", err)
+			}
+		}
+	})
+}
+
+func TestStartDoesNotWaitForReplicaInVain(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		prepare func(*testCluster, *memberlist.Config)
+		within  time.Duration
+	}{
+		"MayStartEmpty": {func(c *testCluster, conf *memberlist.Config) {
+			c.startReplica()
+			c.cutOffReplica(true)
+			conf.MayStartEmpty = true
+		}, 11 * time.Second},
+		"another replica answers": {func(c *testCluster, _ *memberlist.Config) {
+			c.startReplica()
+			OpenMap[price](c.nodes[1], "prices").Wait(context.Background())
+			time.Sleep(time.Second)
+			c.cutOffReplica(true)
+		}, time.Second},
+		"the operator stops it": {func(c *testCluster, _ *memberlist.Config) {
+			old := c.startReplica()
+			c.cutOffReplica(true)
+			time.AfterFunc(time.Minute, func() { old.Close() })
+		}, 75 * time.Second},
+		"its host has failed": {func(c *testCluster, _ *memberlist.Config) {
+			c.startReplica()
+			c.net.Partition([]string{"old"})
+		}, 30 * time.Second},
+		"it is a visitor": {func(c *testCluster, _ *memberlist.Config) {
+			c.opts.Visitor = true
+			c.startReplica()
+			c.cutOffReplica(true)
+		}, 11 * time.Second},
+		"it has returned without this package": {func(c *testCluster, _ *memberlist.Config) {
+			c.startReplica().Memberlist().Shutdown()
+			c.net.Join(c.net.Create(c.net.LANConfig("old")), "n0")
+			time.Sleep(time.Minute)
+		}, 15 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 2, func(t *testing.T, cluster *testCluster) {
+				n := cluster.newWith("new", func(conf *memberlist.Config) { c.prepare(cluster, conf) })
+				OpenMap[price](n, "prices")
+				if err := startWithin(n, c.within); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
