@@ -504,7 +504,7 @@ func (h *history) start(hosts ...*host) {
 		h.check(x, errs[i])
 		if late {
 			h.logf("%s: opens the map", x.name)
-			h.open(x)
+			x.values = cluster.OpenMap[string](x.node, "values") // TestHistoriesOfLateMaps also changes it at once
 		}
 		ignored, err := x.values.Wait(ctx)
 		h.check(x, err)

@@ -1,0 +1,241 @@
+package cluster_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// TestHistoriesOfLateMaps plays random histories in which members open maps at their
+// first request, while one member at a time is replaced or cut off. The model must
+// explain each read, and a process that opens a map knows all its confirmed changes.
+func TestHistoriesOfLateMaps(t *testing.T) {
+	t.Parallel()
+	longtest.ForEachSeed(t, longtest.Runs(4, 100), func(t *testing.T, seed uint64) {
+		withSite(t, func(_ *testing.T, s *site) { newLateHistory(s, seed).play() })
+	})
+}
+
+const (
+	lateSteps   = 100
+	lateTenants = 12
+)
+
+var lateKeys = []string{"k1", "k2"}
+
+// lateHistory is a site with its model, in which a key begins with its tenant.
+type lateHistory struct {
+	*site
+	r         *rand.Rand
+	model     model
+	confirmed knowledge
+	processes map[*cluster.Node]*lateProcess
+	cutOff    string    // the member that is, or ""
+	failedAt  time.Time // when a member has last failed for good
+	hostCount int
+	log       []string
+}
+
+// lateProcess is what the model knows about a process.
+type lateProcess struct {
+	has    knowledge
+	own    []*change
+	loaded map[string]bool // by tenant
+}
+
+func newLateHistory(s *site, seed uint64) *lateHistory {
+	h := &lateHistory{
+		site: s, r: rand.New(rand.NewPCG(seed, 0)), model: model{changes: make(map[string][]*change)},
+		confirmed: knowledge{}, processes: make(map[*cluster.Node]*lateProcess),
+	}
+	if h.r.IntN(2) == 0 {
+		s.opts.Dir = "/data"
+	}
+	if h.r.IntN(3) == 0 {
+		s.prepare = openTooMany
+	}
+	for range 3 + h.r.IntN(3) {
+		h.addHost()
+	}
+	if h.r.IntN(2) == 0 {
+		s.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Jitter: 10 * time.Millisecond, Loss: 0.05, Duplicate: 0.02})
+	}
+	return h
+}
+
+func (h *lateHistory) logf(format string, args ...any) {
+	h.log = append(h.log, time.Now().Format("04:05.000 ")+fmt.Sprintf(format, args...))
+}
+
+func (h *lateHistory) check(name string, err error) {
+	if err != nil {
+		h.t.Fatalf("%s: %v\n%s", name, err, strings.Join(h.log, "\n"))
+	}
+}
+
+func (h *lateHistory) addHost() (name string) {
+	h.hostCount++
+	name = fmt.Sprint("n", h.hostCount)
+	h.start(name)
+	return name
+}
+
+func (h *lateHistory) process(name string) *lateProcess {
+	node := h.nodes[name]
+	if h.processes[node] == nil {
+		h.processes[node] = &lateProcess{has: knowledge{}, loaded: make(map[string]bool)}
+	}
+	return h.processes[node]
+}
+
+func (h *lateHistory) play() {
+	for range lateSteps {
+		name := h.names()[h.r.IntN(len(h.nodes))]
+		switch n := h.r.IntN(100); {
+		case n < 88:
+			h.request(name, tenant(h.r.IntN(lateTenants)), lateKeys[h.r.IntN(len(lateKeys))])
+		case h.cutOff != "":
+			h.heal()
+		case n < 90:
+			h.logf("%s: cut off", name)
+			h.cutOff = name
+			h.net.Partition([]string{name})
+			time.Sleep(time.Duration(h.r.IntN(2)) * time.Minute)
+		default:
+			h.replace(name)
+		}
+	}
+	h.heal()
+	reader := h.addHost()
+	for i := range lateTenants {
+		for _, key := range lateKeys {
+			if _, ok := h.read(reader, tenant(i), key); !ok {
+				h.check(reader, cluster.ErrNotLoaded)
+			}
+		}
+	}
+}
+
+func (h *lateHistory) heal() {
+	h.logf("the network heals")
+	h.net.Heal()
+	h.cutOff = ""
+	time.Sleep(time.Minute)
+}
+
+// replace ends a member, and starts it again, or another host in its place.
+func (h *lateHistory) replace(name string) {
+	how := h.r.IntN(5)
+	h.logf("%s: %s", name, [...]string{"restarts", "moves", "crashes", "crashes, and moves", "is lost"}[how])
+	switch how {
+	case 0, 1:
+		p := h.process(name)
+		h.close(name)
+		h.confirm(p)
+	case 2, 3:
+		h.kill(name)
+	default:
+		h.lose(name)
+	}
+	if how > 2 {
+		h.failedAt = time.Now()
+	}
+	if how == 0 || how == 2 {
+		h.start(name)
+	} else {
+		h.addHost()
+	}
+}
+
+// read checks the value of a key. ok is false if the map is not loaded.
+func (h *lateHistory) read(name, tenant, key string) (value string, ok bool) {
+	value, _, err := cluster.OpenMap[string](h.nodes[name], tenant).Lookup(key)
+	h.logf("%s: Lookup(%s/%s) returns %.5q, %v", name, tenant, key, value, err)
+	if errors.Is(err, cluster.ErrNotLoaded) && h.mayLackHolders() {
+		return "", false
+	}
+	h.check(name, err)
+	h.observe(name, tenant, key, value)
+	return value, true
+}
+
+// mayLackHolders reports whether members may be waiting for one that is gone.
+func (h *lateHistory) mayLackHolders() bool {
+	return h.cutOff != "" || time.Since(h.failedAt) < 6*time.Minute
+}
+
+// observe checks a value that a call has seen in a loaded map.
+func (h *lateHistory) observe(name, tenant, key, value string) {
+	p := h.process(name)
+	if !p.loaded[tenant] {
+		p.loaded[tenant] = true
+		for c := range h.confirmed {
+			if strings.HasPrefix(c.key, tenant+"/") {
+				p.has.add(c, time.Now())
+			}
+		}
+	}
+	h.check(name, h.model.observe(tenant+"/"+key, value, p.has))
+}
+
+// request reads or changes a key, and usually calls Sync after a change.
+func (h *lateHistory) request(name, tenant, key string) {
+	time.Sleep(5 * justAbove)
+	m, p := cluster.OpenMap[string](h.nodes[name], tenant), h.process(name)
+	c := &change{id: h.model.count, key: tenant + "/" + key}
+	shown, ok, err := "", true, error(nil)
+	switch h.r.IntN(4) {
+	case 0:
+		h.read(name, tenant, key)
+		return
+	case 1:
+		if shown, ok = h.read(name, tenant, key); !ok {
+			return
+		}
+		err = m.Delete(key)
+	default:
+		c.value = fmt.Sprint("v", c.id, strings.Repeat(" ", 2000*h.r.IntN(2)))
+		err = m.Update(key, func(old string, _ bool) (string, error) {
+			shown = old
+			h.observe(name, tenant, key, old)
+			return c.value, nil
+		})
+	}
+	h.logf("%s: %v changes %s from %.5q to %.5q: %v", name, c, c.key, shown, c.value, err)
+	if errors.Is(err, cluster.ErrNotLoaded) && h.mayLackHolders() {
+		return
+	}
+	h.check(name, err)
+	c.clock, p.own = time.Now(), append(p.own, c)
+	h.model.count++
+	h.model.record(c, p.has, shown)
+	if h.r.IntN(4) > 0 {
+		h.syncChanges(name)
+	}
+}
+
+// syncChanges calls Sync, which must fail if and only if the member is cut off.
+func (h *lateHistory) syncChanges(name string) {
+	err := h.sync(name)
+	h.logf("%s: Sync returns %v", name, err)
+	switch {
+	case name != h.cutOff:
+		h.check(name, err)
+		h.confirm(h.process(name))
+	case err == nil:
+		h.check(name, errors.New("it is cut off, but Sync returns nil"))
+	}
+}
+
+func (h *lateHistory) confirm(p *lateProcess) {
+	for _, c := range p.own {
+		h.confirmed.add(c, time.Now())
+	}
+}
