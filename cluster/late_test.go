@@ -160,6 +160,31 @@ func TestMapOfRestartingMembersIsNotLoaded(t *testing.T) {
 	})
 }
 
+// All members are killed. The first one to return has never had the map.
+func TestMapIsNotLoadedAfterFullStop(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.opts.Dir = "/data"
+		s.start("a", "b", "c")
+		s.count("a", "tenant")
+		holders := s.holders("tenant")
+		first := slices.DeleteFunc(s.names(), func(name string) bool { return slices.Contains(holders, name) })[0]
+		s.count(first, "own")
+		for _, name := range append([]string{first}, holders...) {
+			s.kill(name)
+		}
+		s.start(first)
+		s.count(first, "own")
+		if err := s.open(first, "tenant").Update("n", plusOne); !errors.Is(err, cluster.ErrNotLoaded) {
+			t.Errorf("Update returns %v, want ErrNotLoaded", err)
+		}
+		s.must(s.nodes[first].Memberlist().ForceRemove(holders[1]))
+		s.count(first, "new") // one member cannot have the only copy of a synced write
+		s.start(holders[0])
+		s.wantCount(first, "tenant", 1)
+	})
+}
+
 func TestCutOffMembersConfirmNothing(t *testing.T) {
 	t.Parallel()
 	for name, cutOff := range map[string][]string{"alone": {"e"}, "beside a member without the map": {"e", "other"}} {

@@ -49,6 +49,15 @@ func (s *Departures) Add(p *Peer, now time.Duration) {
 	s.ByName[p.Name] = &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited, IsAwaited: true}
 }
 
+// Recall records a member with a data directory that was running when the previous
+// process of this member ended. It may have any space.
+func (s *Departures) Recall(name string, now time.Duration) {
+	s.ByName[name] = &Departure{Announcement: format.Announcement{Stores: true, HasMany: true}, At: now, IsAwaited: true}
+}
+
+// IsRecalled reports whether d, which may be nil, is the result of Recall.
+func (d *Departure) IsRecalled() bool { return d != nil && d.Process == 0 }
+
 // Trim forgets the oldest departures beyond maxDepartures.
 func (s *Departures) Trim() {
 	excess := len(s.ByName) - maxDepartures

@@ -32,7 +32,7 @@ const (
 
 // load is the state of a space that asks every member.
 type load struct {
-	hasCopy   bool              // it has had the entries of a complete copy
+	hasCopy   bool              // it has had the entries of a complete copy, or of its own data directory
 	differing map[string]answer // by member: those with other entries, until it has them
 	missing   []string          // see MissingHolders
 
@@ -65,9 +65,9 @@ func (sp *Space) MissingHolders() []string {
 
 // beginLoad begins a load, or begins it anew. The next tick sends its requests.
 func (m *Member) beginLoad(sp *Space) {
-	hasCopy, state := !sp.LacksData() && !sp.HasGaps, format.Fetching
+	hasCopy, state := sp.Kind == Map && sp.Writes == entries.WriteOrdinary && !sp.HasGaps, format.Fetching
 	if sp.State == format.Outdated {
-		state = format.Outdated
+		hasCopy, state = false, format.Outdated
 	}
 	m.restartCatchUp(sp, state)
 	sp.load, sp.openedAt, sp.HasGaps = &load{hasCopy: hasCopy}, m.now, false

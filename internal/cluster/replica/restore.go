@@ -24,6 +24,9 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 	if r.Retention != nil {
 		m.eviction.Restore(r.Retention, r.Running, m.now)
 		for _, h := range r.Retention.Holders {
+			if !h.IsAbsent { // after a stop of all members, it may have late maps that this one lacks
+				m.departures.Recall(h.Name, m.now)
+			}
 			m.updateHold(h.Name)
 		}
 	}

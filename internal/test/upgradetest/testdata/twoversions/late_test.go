@@ -1,0 +1,90 @@
+package twoversions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	releasedcluster "github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/current/cluster"
+)
+
+// counters is a map of either version.
+type counters interface {
+	Wait(context.Context) ([]string, error)
+	Get(key string) (int, bool)
+	Put(key string, value int) error
+}
+
+// count opens a map after Start, checks its counter, and increments it.
+func (h *history) count(name, tenant string, want int) {
+	h.t.Helper()
+	var m counters
+	var sync func(context.Context) error
+	switch node := h.members[name].node.(type) {
+	case *cluster.Node:
+		m, sync = cluster.OpenMap[int](node, tenant), node.Sync
+	case *releasedcluster.Node:
+		time.Sleep(time.Second) // it relies on announcements
+		m, sync = releasedcluster.OpenMap[int](node, tenant), node.Sync
+	}
+	_, err := m.Wait(h.t.Context())
+	h.check(err)
+	if got, _ := m.Get("n"); got != want {
+		h.t.Errorf("%s reads %d in %s, want %d", name, got, tenant, want)
+	}
+	h.check(errors.Join(m.Put("n", want+1), sync(h.t.Context())))
+}
+
+func (h *history) restart(v version, name string) {
+	h.check(h.members[name].node.Close())
+	h.start(v, name)
+	time.Sleep(5 * time.Second)
+}
+
+// After each step of an upgrade and a rollback, all members count in a new map.
+func TestLateMapsInMixedCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t)
+		for _, name := range names {
+			h.start(earlier, name)
+		}
+		for round, v := range []version{current, earlier} {
+			for step, restarted := range names {
+				h.restart(v, restarted)
+				for i := range names {
+					h.count(names[(step+i)%len(names)], fmt.Sprint("tenant", round, step), i)
+				}
+			}
+		}
+	})
+}
+
+// The release opens data directories with kept maps. After the next upgrade, the
+// members still pass the maps on to new hosts.
+func TestLateMapsOutlastRollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t)
+		for _, name := range names {
+			h.start(current, name)
+		}
+		h.count("a", "read", 0)
+		h.count("a", "idle", 0)
+		for _, name := range names {
+			h.restart(earlier, name)
+		}
+		h.count("c", "read", 1)
+		for _, name := range names {
+			h.restart(current, name)
+		}
+		h.dir = t.TempDir()
+		for _, name := range names {
+			h.restart(current, name)
+		}
+		h.count("b", "read", 2)
+		h.count("b", "idle", 1)
+	})
+}
