@@ -2,6 +2,7 @@ package upgradetest
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,6 +22,22 @@ func TestTwoVersionsInVirtualTime(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
+	runTwoVersions(t)
+}
+
+var compareCalls = flag.Bool("calls", false, "run TestCostOfCalls")
+
+// TestCostOfCalls logs the benchmark in testdata/twoversions, which compares the calls
+// of a map with those of the release.
+func TestCostOfCalls(t *testing.T) {
+	if !*compareCalls {
+		t.Skip("a measurement; set -calls to run it")
+	}
+	t.Logf("\n%s", runTwoVersions(t, "-run=^$", "-bench=.", "-benchtime=100x"))
+}
+
+// runTwoVersions runs go test in testdata/twoversions, and returns its output.
+func runTwoVersions(t *testing.T, args ...string) []byte {
 	current := relocate(t, "current", "./cluster", "./memberlisttest")
 	dir := checkOut(t, released)
 	check(t, os.CopyFS(dir, os.DirFS(current)))
@@ -30,11 +47,13 @@ func TestTwoVersionsInVirtualTime(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
 	test := exec.Command("go", "test", "-trimpath", "-vet=off", "-count=1", "./programs/twoversions")
-	test.Dir = dir
+	test.Dir, test.Args = dir, append(test.Args, args...)
 	test.Env = append(os.Environ(), fmt.Sprint(longtest.SeedEnv, "=", longtest.Seed(t)))
-	if out, err := test.CombinedOutput(); err != nil {
+	out, err := test.CombinedOutput()
+	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
+	return out
 }
 
 // relocate returns a directory that has some packages of this module, and those
