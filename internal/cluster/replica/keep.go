@@ -58,10 +58,11 @@ type gapCheck struct{ begun, finished uint64 }
 // IsLate reports whether the space is a late map.
 func (sp *Space) IsLate() bool { return sp.handover.IsLate() }
 
-// setLate makes a map late for good. A visitor's copy is never one of the two.
-func (m *Member) setLate(sp *Space) {
+// setLate makes a map late for good, and reports whether that is a change. A
+// visitor's copy is never one of the two.
+func (m *Member) setLate(sp *Space) bool {
 	if sp.Kind != Map || sp.IsLate() || m.Visitor {
-		return
+		return false
 	}
 	sp.handover.SetLate()
 	m.noteLate(sp)
@@ -70,14 +71,15 @@ func (m *Member) setLate(sp *Space) {
 			sp.handover.AddHolder(p)
 		}
 	}
+	return true
 }
 
-// adopt makes a map of this member late because another member says that it is.
+// adopt makes a map of this member late because another member or the data directory
+// says that it is.
 func (m *Member) adopt(sp *Space) {
-	if sp.Kind != Map || sp.IsLate() {
+	if !m.setLate(sp) {
 		return
 	}
-	m.setLate(sp)
 	if !sp.isOpen {
 		m.Store.SetKept(&sp.Map, true)
 	}
