@@ -121,14 +121,17 @@ func (c *checker) checkRefutation(n *Node, claim *receivedClaim) {
 }
 
 // noteLeaves records the leave messages that the node has received in this
-// step. It must be called before checkClaims, which clears the received claims.
-func (c *checker) noteLeaves(n *Node) {
+// step, and returns their members' names. It must be called before checkClaims,
+// which clears the received claims.
+func (c *checker) noteLeaves(n *Node) (names []string) {
 	for i := range n.checked.receivedClaims {
 		claim := &n.checked.receivedClaims[i]
 		if row := n.checked.rows[claim.name]; row != nil && claim.state == swim.Left {
 			row.leftIncarnation, row.leftAt = max(row.leftIncarnation, claim.incarnation), c.sim.now
+			names = append(names, claim.name)
 		}
 	}
+	return names
 }
 
 // checkNoSelfSend checks that the node sends nothing to itself.

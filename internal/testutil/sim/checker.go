@@ -115,12 +115,15 @@ func (st *nodeState) row(name string) *rowState {
 // checkStep checks one step of a node, before its packets are sent.
 func (c *checker) checkStep(n *Node, out *swim.Output) {
 	c.checkSelf(n)
-	c.noteLeaves(n)
+	left := c.noteLeaves(n)
 	c.checkClaims(n)
 	c.checkEvents(n, out)
 	c.checkNoSelfSend(n, out)
 	for i := range out.Events {
 		c.checkRow(n, out.Events[i].Member.Name)
+	}
+	for _, name := range left { // the leave of a dead member changes its row without an event
+		c.checkRow(n, name)
 	}
 	c.checkDeadline(n)
 	n.checked.tableSize = n.machine.Len()
