@@ -99,6 +99,13 @@ func (c *catchUp) add(s snapshot, isNewcomer bool) (isFirst bool) {
 	return isFirst
 }
 
+// mayNeedSource reports whether the source of a snapshot must stay for the pull.
+func (c *catchUp) mayNeedSource(s snapshot) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return s.isHolder && s.hasData && s.isQuick && c.best.call == nil
+}
+
 // take returns the best snapshot, and forgets all.
 func (c *catchUp) take() (best snapshot) {
 	c.mu.Lock()

@@ -81,6 +81,18 @@ func TestResponseOfLeavingSeedSkipsQueue(t *testing.T) {
 	})
 }
 
+func TestSeedDoesNotWaitForMergeOfItsState(t *testing.T) {
+	periodic := func(c *Config) { c.PushPullInterval = time.Hour } // 0 also disables the catch-up
+	playMerges(t, 2, 1000, time.Second, periodic, func(s mergeScene) {
+		s.answerLast(1, 1100*time.Millisecond)
+		go s.node.Join(s.addrs)
+		time.Sleep(1200 * time.Millisecond)
+		if took := exit(s.t, s.network, s.seeds[1]); took > 100*time.Millisecond {
+			s.t.Errorf("Leave has taken %v, although the pull uses another seed", took)
+		}
+	})
+}
+
 func TestNewcomerCatchesUpAlthoughMembersLeave(t *testing.T) {
 	withCatchUpScene(t, "all, after the join", rarely, func(t *testing.T, s *catchUpScene) {
 		s.join(t, s.newcomer, "m0", "m1", "m2")
