@@ -3,16 +3,22 @@ package cluster
 // This file has what Options.Dir remembers about the processes that have used it.
 
 import (
+	"cmp"
 	"encoding/json"
+	"maps"
 
+	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/succession"
 )
 
 // dirRecord says how the latest process with a data directory has ended. It is the
 // annotation of the stored maps, as JSON: it is written with them, and is void once a
 // release that does not know it has changed them.
 type dirRecord struct {
-	Unstarted bool `json:"unstarted,omitempty"` // no Start has succeeded with the directory
+	ID        uint64                         `json:"id"`                  // random; identifies the directory, whatever its member's name
+	Unstarted bool                           `json:"unstarted,omitempty"` // no Start has succeeded with the directory
+	Shards    map[string]succession.Standing `json:"shards,omitempty"`    // by name
 }
 
 // restoreRecord reads the record of the previous process. n.mu is held.
@@ -21,6 +27,8 @@ func (n *Node) restoreRecord(r *replica.Restorer) {
 	if json.Unmarshal([]byte(r.Annotation), record) != nil {
 		*record = dirRecord{Unstarted: r.Maps == nil}
 	}
+	record.ID = cmp.Or(record.ID, n.store.Process)
+	n.serving.successions.restore(record)
 	n.disk.hasStarted = !record.Unstarted
 	n.store.SetAnnotation(record.encode())
 }
@@ -36,7 +44,25 @@ func (n *Node) updateRecord(change func(*dirRecord)) {
 	})
 }
 
-func (r *dirRecord) encode() string {
+// encode returns the stored form. If the record names too many members for that, which
+// takes thousands, it leaves some out.
+func (r dirRecord) encode() string {
 	b, _ := json.Marshal(r) // cannot fail for these types
-	return string(b)
+	if len(b) <= format.MaxAnnotation {
+		return string(b)
+	}
+	r.Shards = maps.Clone(r.Shards)
+	longest := ""
+	for name, s := range r.Shards {
+		if longest == "" || len(s.From) > len(r.Shards[longest].From) {
+			longest = name
+		}
+	}
+	if s := r.Shards[longest]; len(s.From) > 1 {
+		s.From, s.Removed = s.From[:len(s.From)/2], nil
+		r.Shards[longest] = s
+	} else {
+		delete(r.Shards, longest)
+	}
+	return r.encode()
 }

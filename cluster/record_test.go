@@ -2,10 +2,16 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/succession"
 )
 
 func TestDirRemembersStart(t *testing.T) {
@@ -37,4 +43,19 @@ func TestDirRemembersStart(t *testing.T) {
 		}
 		process(true, false)
 	})
+}
+
+func TestRecordFitsIntoJournal(t *testing.T) {
+	r := dirRecord{Shards: make(map[string]succession.Standing)}
+	for _, name := range []string{"a", "b"} {
+		r.Shards[name] = succession.Standing{Needs: 1, From: slices.Repeat([]succession.Keeper{{Name: strings.Repeat("n", 255)}}, 2000)}
+	}
+	var stored dirRecord
+	encoded := r.encode()
+	if err := json.Unmarshal([]byte(encoded), &stored); err != nil || len(encoded) > format.MaxAnnotation {
+		t.Fatalf("%d bytes: %v", len(encoded), err)
+	}
+	if len(stored.Shards["a"].From) < 100 || len(stored.Shards["b"].From) < 100 || len(r.Shards["a"].From) != 2000 {
+		t.Error("too many members are left out")
+	}
 }

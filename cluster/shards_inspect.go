@@ -46,6 +46,7 @@ func (s *Shards) inspect() ShardsInfo {
 		Name: from.Name, Count: from.Count, Owners: from.Owners, Ending: from.Ending, Waiting: from.Waiting,
 		Problem: from.Problem, Starts: from.Starts, EarlyReturns: from.EarlyReturns,
 	}
+	info.Problem = strings.TrimSpace(info.Problem + " " + s.node.shardsProblem(s))
 	for _, g := range from.Running {
 		info.Running = append(info.Running, s.shardAt(g))
 	}

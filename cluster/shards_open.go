@@ -159,6 +159,7 @@ func (s *serving) open(opts shards.Options, grace time.Duration) (*Shards, error
 	s.shards[opts.Name] = sh
 	if s.started {
 		sh.start()
+		s.successions.start()
 	}
 	return sh, nil
 }

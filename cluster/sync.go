@@ -46,7 +46,9 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // lease, or if the shard is lost. One member still suffices for topics, member
 // maps, and maps that no majority of the voters opens; after the shard's context
 // was canceled in a handoff; and while so many voters have called Close that the
-// rest is no majority, as when the whole cluster stops.
+// rest is no majority, as when the whole cluster stops. But with Options.Dir, every
+// Sync returns ErrNotConfirmed while such a shard still runs on this node and a
+// majority of its voters has closed or failed: these could restart without it.
 //
 // On a healthy network, Sync takes one round trip to the quickest member, or
 // majority, and one write to the disk, whatever the size of the maps. It takes
@@ -60,7 +62,7 @@ func (n *Node) Sync(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode
 	}
-	err := n.replicate(ctx)
+	err := cmp.Or(n.replicate(ctx), n.checkVotersStay())
 	if err != nil && !errors.Is(err, ErrNotConfirmed) {
 		return err
 	}
@@ -69,6 +71,26 @@ func (n *Node) Sync(ctx context.Context) error {
 		return fmt.Errorf("%w; %w", err, notStored)
 	}
 	return cmp.Or(err, notStored)
+}
+
+// checkVotersStay returns an error if shards with a quorum still run on a node with a
+// data directory, although a majority of their voters could restart without its writes.
+func (n *Node) checkVotersStay() error {
+	if n.opts.Dir == "" {
+		return nil
+	}
+	stays := func(voter string) bool {
+		n.mu.RLock()
+		defer n.mu.RUnlock()
+		a, isPresent := n.store.Peer(voter)
+		return voter == n.conf.Name || isPresent && !a.Closing
+	}
+	for name, voters := range n.serving.group.RunningWithVoters {
+		if areOutvoted(voters, stays) {
+			return fmt.Errorf("%w: most of the voters %q of the shards %q have closed or failed", ErrNotConfirmed, voters, name)
+		}
+	}
+	return nil
 }
 
 // replicate waits until other members have the changes so far.

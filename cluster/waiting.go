@@ -8,6 +8,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
@@ -43,6 +44,40 @@ func (n *Node) replicasWait() error {
 // reportWaits updates the problems of all waits.
 func (n *Node) reportWaits() {
 	n.reportReadiness()
+	for _, s := range n.serving.opened() {
+		subject := "\x00wait " + s.runner.Options().Name // package runner uses the name alone
+		if problem := n.shardsProblem(s); problem != "" {
+			n.problems.Set(diagnose.ShardStuck, subject, problem)
+		} else {
+			n.problems.Clear(diagnose.ShardStuck, subject)
+		}
+	}
+}
+
+// shardsWait returns why shards wait for newer state, or nil if they do not. isHeld says
+// that some would start on this node otherwise.
+func (n *Node) shardsWait(s *Shards) (isHeld bool, reason error) {
+	name := s.runner.Options().Name
+	switch h := n.serving.successions.holdupOf(name); {
+	case len(h.absent) > 0:
+		return h.isHeld, fmt.Errorf("the shards %q wait for members that ran longer and may have newer state: %s. "+
+			"Start these members. To give their state up instead, %s",
+			name, someNames(h.absent), adviseRemoval(&n.conf, n.Self().Addr.String(), h.absent))
+	case len(h.sources) > 0:
+		return h.isHeld, fmt.Errorf("the shards %q wait until the newer maps of %s have arrived "+
+			"(if that does not end, check the network and Options.MaxBytes)", name, someNames(h.sources))
+	}
+	return false, nil
+}
+
+// shardsProblem returns the text of the problem for shardsWait, or "". It does not add a
+// period, because it may end with a command.
+func (n *Node) shardsProblem(s *Shards) string {
+	isHeld, reason := n.shardsWait(s)
+	if !isHeld {
+		return ""
+	}
+	return "T" + strings.TrimPrefix(reason.Error(), "t")
 }
 
 // reportReadiness updates the problem of a node whose Memberlist is ready. Otherwise the

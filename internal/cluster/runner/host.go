@@ -29,6 +29,19 @@ type Host interface {
 	Link
 	Maps
 	Confirmations
+	Succession
+}
+
+// Succession keeps shards from starting on stale maps after a restart: see package
+// succession. Its methods get the name of the shards.
+type Succession interface {
+	// AwaitsNewest reports whether this member must not start vacant shards yet. It is
+	// false once one has started.
+	AwaitsNewest(name string) bool
+	// AwaitNewest waits until AwaitsNewest is false. It returns false if ctx ends before.
+	AwaitNewest(ctx context.Context, name string) bool
+	// NoteStart records that shards start on this member. It must not call the Shards.
+	NoteStart(name string)
 }
 
 // Members lists the members, and tells them about this one.

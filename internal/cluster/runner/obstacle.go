@@ -17,6 +17,7 @@ type situation struct {
 	isInRun       bool // Shards.Run is in progress
 	isWaiting     bool // some shards are assigned here, and should start
 	isFetching    bool
+	isHeld        bool // the fetch waits for newer state, which the host reports
 	hasLease      bool // or needs none
 	getsNoPackets bool
 
@@ -30,6 +31,7 @@ func (s *Shards) situationLocked() situation {
 	return situation{
 		view: s.view, voters: s.voters, running: running, late: late,
 		isInRun: s.run != nil, isWaiting: !s.machine.Waiting().Empty(), isFetching: s.machine.IsFetching(),
+		isHeld:   s.machine.IsFetching() && s.host.AwaitsNewest(s.opts.Name),
 		hasLease: s.machine.HasLease(), getsNoPackets: s.host.GetsNoPackets(),
 	}
 }
@@ -42,6 +44,8 @@ func (s situation) obstacle() string {
 		return "the node has not received any packet"
 	case len(s.running) > 0:
 		return "they have not ended on " + someNames(s.running)
+	case s.isHeld:
+		return "they wait for the newer state of a member that ran longer"
 	case s.isFetching && len(s.late) == 0:
 		return "the changes of maps have not arrived from all members"
 	case voters != "":

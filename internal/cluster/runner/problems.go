@@ -45,7 +45,7 @@ type monitor struct {
 func (m *monitor) check(s situation, stuck string) {
 	couldStart := s.hasLease && s.voters.tooYoung(s.view) == "" // each new cluster waits for its voters
 	m.leaseless = inARow(m.leaseless, !s.hasLease)
-	m.waiting = inARow(m.waiting, couldStart && s.isWaiting)
+	m.waiting = inARow(m.waiting, couldStart && s.isWaiting && !s.isHeld)
 	m.summary = strings.Join(slices.Concat(
 		m.set(diagnose.NoQuorum, m.quorumProblem(s)),
 		m.set(diagnose.ShardsDiffer, m.differ),

@@ -39,6 +39,9 @@ func (s *Shards) beginFetch(ref uint64, extends bool) {
 
 // awaitFetch tells the machine when a fetch is complete.
 func (s *Shards) awaitFetch(ctx context.Context, f *fetch, ref uint64) {
+	if !s.host.AwaitNewest(ctx, s.opts.Name) {
+		return
+	}
 	stalled, err := f.complete(ctx, s.host.View)
 	if err != nil {
 		return

@@ -189,6 +189,9 @@ func (s *Shards) apply(out *shards.Output) {
 		end(e)
 	}
 	end(out.Overdue)
+	if len(out.Starts) > 0 {
+		s.host.NoteStart(s.opts.Name)
+	}
 	for _, start := range out.Starts {
 		s.jobs.start(s.run, start)
 		s.readiness.couldTake = true

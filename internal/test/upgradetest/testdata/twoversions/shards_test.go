@@ -1,0 +1,85 @@
+package twoversions
+
+import (
+	"context"
+	"io"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	released "github.com/memberlist/memberlist"
+	releasedcluster "github.com/memberlist/memberlist/cluster"
+	memberlist "github.com/memberlist/memberlist/current"
+	"github.com/memberlist/memberlist/current/cluster"
+)
+
+// The release opens directories whose shards would wait, and that ends the wait. Current
+// members wait for one of the release that has run longer, and go on when it is back.
+func TestShardsAfterRollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t)
+		var running atomic.Int64
+		now, before := currentWorker(&running), earlierWorker(&running)
+		want := func(n int64, when string) {
+			if time.Sleep(time.Minute); running.Load() != n {
+				t.Fatalf("%s, %d shards run instead of %d", when, running.Load(), n)
+			}
+		}
+		closeInTurn := func(names ...string) {
+			for _, name := range names {
+				h.check(h.members[name].node.Close())
+				delete(h.members, name)
+				time.Sleep(time.Second)
+			}
+		}
+		for _, name := range names {
+			h.start(now, name)
+		}
+		h.work(time.Minute)
+		closeInTurn(names...)
+		h.start(before, "a")
+		want(numShards, "after the rollback")
+		h.verify()
+		closeInTurn("a")
+		h.start(now, "a")
+		want(numShards, "after the second upgrade")
+
+		h.start(before, "b")
+		want(numShards, "beside the release")
+		closeInTurn("a", "b")
+		h.start(now, "a")
+		want(0, "without the member that closed last")
+		h.start(before, "b")
+		want(numShards, "with it")
+		h.verify()
+	})
+}
+
+const numShards = 4
+
+func count(ctx context.Context, running *atomic.Int64) {
+	running.Add(1)
+	defer running.Add(-1)
+	<-ctx.Done()
+}
+
+func currentWorker(running *atomic.Int64) version {
+	return func(h *history, name string) member {
+		conf := memberlist.DefaultLANConfig()
+		conf.Name, conf.Transport, conf.LogOutput = name, h.net.Transport(name), io.Discard
+		node := cluster.New(conf, cluster.Options{Seeds: h.seeds, Dir: h.dirOf(name)})
+		go cluster.OpenShards(node, "jobs", numShards).Run(context.Background(), func(ctx context.Context, _ cluster.Shard) { count(ctx, running) })
+		return member{node, cluster.OpenMap[int](node, "values"), cluster.ErrFull}
+	}
+}
+
+func earlierWorker(running *atomic.Int64) version {
+	return func(h *history, name string) member {
+		conf := released.DefaultLANConfig()
+		conf.Name, conf.Transport, conf.LogOutput = name, adapt(h.t.Context(), h.net.Transport(name)), io.Discard
+		node := releasedcluster.New(conf, releasedcluster.Options{Seeds: h.seeds, Dir: h.dirOf(name)})
+		go releasedcluster.OpenShards(node, "jobs", numShards).Run(context.Background(), func(ctx context.Context, _ releasedcluster.Shard) { count(ctx, running) })
+		return member{node, releasedcluster.OpenMap[int](node, "values"), releasedcluster.ErrFull}
+	}
+}
