@@ -201,7 +201,7 @@ func TestLateAnswerInHandover(t *testing.T) {
 	m.Left(g.time(0), witness.Self)
 	g.must(m.Receive(g.time(0), witness.Take().Messages[0].Msg[len(Prefix):]))
 	for _, msg := range m.Take().Messages {
-		if next, _ := format.Decode(msg.Msg[len(Prefix):]); next.Token == request.Token {
+		if next, _ := format.Decode(msg.Msg[len(Prefix):]); msg.To == witness.Self && next.Token != 0 {
 			t.Errorf("the round continues with %+v", next)
 		}
 	}
