@@ -66,7 +66,7 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 		m.adopt(sp)
 	}
 	forgotten, isStored := r.Forgotten[id]
-	if !isStored { // an earlier version has written the records
+	if !isStored { // the oldest stored data does not say
 		forgotten = r.Wall
 	}
 	sp.shared = from.Current < format.NeverShared
