@@ -65,9 +65,15 @@ type (
 		unknownFields []byte
 		sizeCache     int32
 	}
+	// opaqueMessage has those of a message with the opaque API.
+	opaqueMessage struct {
+		xxx_hidden_Id int32
+		XXX_presence  [1]uint32
+	}
 )
 
-func (*message) ProtoMessage() {}
+func (*message) ProtoMessage()       {}
+func (*opaqueMessage) ProtoMessage() {}
 
 // ownJSON and ownGob embed a type with methods, but have their own.
 type (
@@ -228,6 +234,7 @@ func TestLossIsRefusedEverywhere(t *testing.T) {
 		{"the same with a decoder", "Proxy.User", everywhere(config{Proxy: parseURL("http://ann@proxy.test")})},
 		{"a location", "Field", everywhere(in(zone))},
 		{"the local zone", "Field", everywhere(in(time.Local))},
+		{"an opaque protobuf message", "Field", everywhere(in(&opaqueMessage{7, [1]uint32{1}}))},
 		{"unexported fields", "Field", everywhere(in(hidden{1}))},
 		{"the same beside a lock", "Field", everywhere(in(&struct {
 			sync.Mutex

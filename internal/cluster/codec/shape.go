@@ -151,9 +151,10 @@ func isLock(t reflect.Type) bool {
 }
 
 // isProtobufState reports whether f belongs to the runtime of a protobuf message. A
-// message without fields would otherwise have its data there.
+// message without fields would otherwise have its data there, and the fields of one
+// with the opaque API would count as caches.
 func isProtobufState(t reflect.Type, f reflect.StructField) bool {
-	return (f.Name == "state" || f.Name == "sizeCache" || f.Name == "unknownFields") &&
+	return (f.Name == "state" || f.Name == "sizeCache" || f.Name == "unknownFields" || strings.HasPrefix(f.Name, "XXX_")) &&
 		implements[interface{ ProtoMessage() }](reflect.PointerTo(t))
 }
 
