@@ -5,6 +5,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -50,4 +51,31 @@ func TestDirThatHasRunStartsBesideSilentSeed(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestCallsSayWhyStartWaits(t *testing.T) {
+	t.Parallel()
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		c.net.Partition([]string{"n0"})
+		n := c.new("a")
+		prices := OpenMap[price](n, "prices")
+		go n.Start(t.Context())
+		wantCallsToName(t, n, prices, c.net.Addr("n0"))
+	})
+}
+
+// wantCallsToName checks the errors of the calls that wait for Start.
+func wantCallsToName(t *testing.T, n *Node, prices *Map[price], culprit string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := prices.Wait(ctx)
+	for call, err := range map[string]error{"Wait": err, "Sync": n.Sync(ctx)} {
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), culprit) {
+			t.Errorf("%s returns %v", call, err)
+		}
+	}
+	if err := n.CheckReady(); !strings.Contains(fmt.Sprint(err), culprit) {
+		t.Errorf("CheckReady returns %v", err)
+	}
 }

@@ -42,6 +42,7 @@ func TestStartWaitsForOnlyReplica(t *testing.T) {
 			t.Fatalf("Start returns %v with %d prices", <-started, prices.Len())
 		}
 
+		wantCallsToName(t, n, prices, `"old"`)
 		isWarning := func(p memberlist.Problem) bool {
 			return p.Code == memberlist.CodeNotReady && p.Severity == memberlist.SeverityWarning && strings.Contains(p.Text, `"old"`)
 		}

@@ -251,7 +251,7 @@ func (n *Node) awaitStart(ctx context.Context) error {
 	if n.closing.Err() != nil {
 		return memberlist.ErrShutdown
 	}
-	return ctx.Err()
+	return n.interrupted(ctx)
 }
 
 func (n *Node) release(ticket *replica.Ticket) {
