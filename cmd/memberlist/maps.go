@@ -67,7 +67,7 @@ func putKey(ctx context.Context, r *request) error {
 	name, key := r.args[1], r.args[2]
 	written := cluster.EntryInfo{Key: key, Value: r.value}
 	err := r.write(ctx, name, func(node *cluster.Node, m *cluster.Map[string]) error {
-		value, err := r.valueFor(ctx, node, name, m, key)
+		value, err := r.valueFor(ctx, node, name)
 		if err != nil {
 			return err
 		}

@@ -119,6 +119,27 @@ func TestForceStoresNull(t *testing.T) {
 	}
 }
 
+// A member that only keeps a map for others does not know its type.
+func TestPutRefusesWhatNobodyCanCheck(t *testing.T) {
+	s := startShop(t)
+	conf := localConfig("job")
+	conf.Label = t.Name()
+	job := cluster.New(conf, cluster.Options{Seeds: discover.Static(s.addr)})
+	if err := errors.Join(job.Start(t.Context()), cluster.OpenMap[int](job, "tenant").Put("seats", 3), job.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if out := s.run(t, "put", "tenant", "seats", "null"); !strings.Contains(out, "error: the value cannot be checked") {
+		t.Errorf("put says %q", out)
+	}
+	if out := s.run(t, "get", "-raw", "tenant", "seats"); out != "3" {
+		t.Errorf("after the refusal, the value is %q", out)
+	}
+	s.run(t, "put", "-force", "tenant", "seats", "4")
+	if out := s.run(t, "get", "-raw", "tenant", "seats"); out != "4" {
+		t.Errorf("after put -force, the value is %q", out)
+	}
+}
+
 // The other values of a map say nothing about its type.
 func TestPutAsksForTheType(t *testing.T) {
 	t.Parallel()
