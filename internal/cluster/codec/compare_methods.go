@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-var errInherited = errors.New(`it would be lost, because the struct has the methods of an embedded field; give that field a name, or tag this one json:"-"`)
+var errInherited = errors.New(`it would be lost, because the struct has the methods of an embedded field; name the embedded field, or tag the lost one json:"-"`)
 
 // compareWithMethods compares a type that has a method for JSON or text.
 func (c *comparison) compareWithMethods(was, is reflect.Value, s *shape) error {
