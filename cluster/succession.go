@@ -315,7 +315,7 @@ func (s *successions) holdupOf(name string) (h holdup) {
 	switch set := s.sets[name]; {
 	case !set.Runs || !set.waitsIn(v):
 		h.absent = announcedAbsent(name, v)
-	case set.source != "":
+	case v.find(set.source) != nil:
 		h = holdup{isHeld: set.holds > 0, sources: []string{set.source}}
 	default:
 		h = holdup{isHeld: set.holds > 0, absent: set.absent(v)}

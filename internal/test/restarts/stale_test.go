@@ -202,6 +202,20 @@ func TestShardsWaitForSlowTransfer(t *testing.T) {
 	})
 }
 
+// The new member has heard of a generation, and its only source crashes during the fetch.
+func TestWaitAdvisesRemovalAfterSourceHasCrashed(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.begin(plain, "a")
+		w.net.SetAll(memberlisttest.Conditions{Latency: 30 * time.Millisecond})
+		w.launch(plain, "c")
+		<-w.get("c").started
+		w.kill("a")
+		w.wantWaits("c", "a")
+		w.remove("c", "a")
+		w.wantServes("c")
+	})
+}
+
 // A callback that outlasts the Close of the others may still write.
 func TestShardsWaitForSlowCallback(t *testing.T) {
 	inWorld(t, func(w *world) {
