@@ -114,6 +114,8 @@ type records struct {
 	failed           int // number of records of failed members
 	half             int // number of failed members with which the latest split began
 	reconcileTimeout time.Duration
+
+	leftAt instant // when another member has last left
 }
 
 // find returns the record of a name, or nil.
