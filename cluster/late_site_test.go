@@ -4,6 +4,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -139,11 +140,24 @@ func (s *site) wantCount(name, tenant string, want int) {
 	}
 }
 
+func (s *site) wantNotLoaded(name, tenant string) {
+	s.t.Helper()
+	if _, _, err := s.open(name, tenant).Lookup("n"); !errors.Is(err, cluster.ErrNotLoaded) {
+		s.t.Errorf("Lookup in %s returns %v on %s, want ErrNotLoaded", tenant, err, name)
+	}
+}
+
 // holders returns the members that store entries of a map.
 func (s *site) holders(tenant string) []string {
 	return slices.DeleteFunc(s.names(), func(name string) bool {
 		return !slices.ContainsFunc(s.nodes[name].Inspect(0), func(m cluster.SpaceInfo) bool { return m.Name == tenant && m.Len > 0 })
 	})
+}
+
+// others returns the members that are no holders.
+func (s *site) others(tenant string) []string {
+	holders := s.holders(tenant)
+	return slices.DeleteFunc(s.names(), func(name string) bool { return slices.Contains(holders, name) })
 }
 
 // traffic returns the bytes that the running members send during f.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -168,13 +169,16 @@ func TestMapIsNotLoadedAfterFullStop(t *testing.T) {
 		s.start("a", "b", "c")
 		s.count("a", "tenant")
 		holders := s.holders("tenant")
-		first := slices.DeleteFunc(s.names(), func(name string) bool { return slices.Contains(holders, name) })[0]
+		first := s.others("tenant")[0]
 		s.count(first, "own")
+		s.wantCount(first, "empty", 0)
+		time.Sleep(2 * time.Second)
 		for _, name := range append([]string{first}, holders...) {
 			s.kill(name)
 		}
 		s.start(first)
 		s.count(first, "own")
+		s.wantCount(first, "empty", 0)
 		if err := s.open(first, "tenant").Update("n", plusOne); !errors.Is(err, cluster.ErrNotLoaded) {
 			t.Errorf("Update returns %v, want ErrNotLoaded", err)
 		}
@@ -182,6 +186,58 @@ func TestMapIsNotLoadedAfterFullStop(t *testing.T) {
 		s.count(first, "new") // one member cannot have the only copy of a synced write
 		s.start(holders[0])
 		s.wantCount(first, "tenant", 1)
+	})
+}
+
+// The program exits after ErrNotLoaded, and is started again.
+func TestRestartRemembersMissingMembers(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*site, string){"closed": (*site).close, "killed": (*site).kill} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.opts.Dir = "/data"
+				s.start("a", "b", "c")
+				s.count("a", "tenant")
+				holders, last := s.holders("tenant"), s.others("tenant")[0]
+				s.net.Partition([]string{last}) // so it gets no copy
+				for _, name := range holders {
+					s.kill(name)
+				}
+				for range 3 {
+					s.wantNotLoaded(last, "tenant")
+					time.Sleep(time.Minute)
+					end(s, last)
+					s.start(last)
+				}
+				s.net.Heal()
+				s.start(holders[0])
+				s.wantCount(last, "tenant", 1)
+			})
+		})
+	}
+}
+
+// All members close at once, so none passes on its maps. Two without the map return.
+func TestMapIsNotLoadedAfterJointClose(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.opts.Dir = "/data"
+		s.start("a", "b", "c", "d", "e")
+		s.count("a", "tenant")
+		holders, first := s.holders("tenant"), s.others("tenant")[:2]
+		var closing sync.WaitGroup
+		for _, node := range s.nodes {
+			closing.Go(func() { _ = node.Close() })
+		}
+		closing.Wait()
+		clear(s.nodes)
+		s.start(first...)
+		time.Sleep(6 * time.Minute) // they are outnumbered, so they give nobody up
+		for _, name := range first {
+			s.wantNotLoaded(name, "tenant")
+		}
+		s.start(holders[0])
+		s.wantCount(first[0], "tenant", 1)
 	})
 }
 
@@ -259,6 +315,40 @@ func TestSyncedWriteSurvivesCrash(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A handler opens the map while Start is still running.
+func TestMapOpenedDuringStartIsKept(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b")
+		s.prepare = func(node *cluster.Node) {
+			go func() {
+				time.Sleep(roundTrip / 2)
+				cluster.OpenMap[int](node, "tenant")
+			}()
+		}
+		s.start("c")
+		s.count("c", "tenant")
+		s.kill("c")
+		s.wantCount("a", "tenant", 1)
+	})
+}
+
+// The second replica is on a member that has opened the map before its Start.
+func TestEveryReplicaPassesOnLateMap(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a")
+		s.count("a", "tenant")
+		s.prepare = func(node *cluster.Node) { cluster.OpenMap[int](node, "tenant") }
+		s.start("early")
+		s.prepare = nil
+		s.start("c")
+		s.kill("a")
+		s.close("early")
+		s.wantCount("c", "tenant", 1)
+	})
 }
 
 // No new process opens the maps.

@@ -13,9 +13,11 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/format"
 )
 
-// Save returns what the next process must know. storing are the listed members
-// with a data directory. The other listed ones are left out: after a stop of
+// Save returns what the next process must know. storing are the listed or awaited
+// members with a data directory. The other listed ones are left out: after a stop of
 // the whole cluster, they would block eviction, and never return.
+//
+// An awaited member appears a second time as absent, and Restore takes that item.
 func (t *Tracker) Save(storing []string) format.Retention {
 	var holders []format.Holder
 	for _, name := range storing {
@@ -30,7 +32,7 @@ func (t *Tracker) Save(storing []string) format.Retention {
 			holders = append(holders, format.Holder{Name: name, Since: h.Since, IsAbsent: true})
 		}
 	}
-	slices.SortFunc(holders, compareNames)
+	slices.SortStableFunc(holders, compareNames)
 	return format.Retention{Horizon: t.horizon, Holders: holders}
 }
 

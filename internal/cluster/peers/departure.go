@@ -49,8 +49,8 @@ func (s *Departures) Add(p *Peer, now time.Duration) {
 	s.ByName[p.Name] = &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited, IsAwaited: true}
 }
 
-// Recall records a member with a data directory that was running when the previous
-// process of this member ended. It may have any space.
+// Recall records a member with a data directory that was running or awaited when the
+// previous process of this member ended. It may have any space.
 func (s *Departures) Recall(name string, now time.Duration) {
 	s.ByName[name] = &Departure{Announcement: format.Announcement{Stores: true, HasMany: true}, At: now, IsAwaited: true}
 }
@@ -74,9 +74,11 @@ func (s *Departures) Trim() {
 
 // GiveUp stops waiting for the members that have been gone for UnreachableTimeout.
 // replicas is the number of living ones, including this member. If it is alone or
-// outnumbered, it may be the one that is cut off, and keeps waiting.
+// outnumbered, it may be the one that is cut off or has returned first, and keeps
+// waiting.
 func (s *Departures) GiveUp(now time.Duration, replicas int) {
-	if replicas < max(2, len(s.Names((*Departure).MayRun))) {
+	missing := s.Names(func(d *Departure) bool { return d.MayRun() || d.IsAwaited && d.IsRecalled() })
+	if replicas < max(2, len(missing)) {
 		return
 	}
 	for _, d := range s.ByName {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/peers"
 )
 
 // pendingSave holds what must be stored on disk.
@@ -21,6 +22,7 @@ type pendingSave struct {
 	size            int               // of the changed keys in bytes, each with entries.Overhead
 	next            Unsaved           // without the Records
 	retention       *format.Retention // the one in the records; nil if that is not known
+	storingAtClose  []string          // see Member.storing
 	annotation      format.Annotation
 	isNewAnnotation bool // it has changed since the last call of Unsaved
 }
@@ -124,7 +126,9 @@ func (m *Member) Unsaved(t Time) Unsaved {
 				changes.Removed = append(changes.Removed, key)
 			}
 		}
-		u.Records = slices.AppendSeq(u.Records, m.recorder().Map(changes))
+		if len(sp.unsaved) > 0 || !sp.isBlank() {
+			u.Records = slices.AppendSeq(u.Records, m.recorder().Map(changes))
+		}
 		sp.unsaved = nil
 	}
 	u.Records = append(u.Records, m.appendChangedRetention(m.originRecord(j.spaces)))
@@ -143,7 +147,7 @@ func (m *Member) Unsaved(t Time) Unsaved {
 func (m *Member) All(t Time) iter.Seq[[]byte] {
 	m.begin(t)
 	var all []format.MapChanges
-	spaces := slices.DeleteFunc(slices.Clone(m.opened), func(sp *Space) bool { return sp.Kind != Map })
+	spaces := slices.DeleteFunc(slices.Clone(m.opened), func(sp *Space) bool { return sp.Kind != Map || sp.isBlank() })
 	for _, sp := range spaces {
 		all = append(all, format.MapChanges{Space: sp.ID, Current: m.current(sp), Entries: sp.AllToSave()})
 	}
@@ -163,15 +167,21 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 	}
 }
 
-// retentionToSave returns what the next process must know about eviction.
-func (m *Member) retentionToSave() format.Retention {
-	var storing []string
+// retentionToSave returns what the next process must know about the other members.
+func (m *Member) retentionToSave() format.Retention { return m.eviction.Save(m.storing()) }
+
+// storing returns the members that may have late maps in a data directory, and have
+// not passed them on. A closing member takes none, so it forgets nobody.
+func (m *Member) storing() []string {
+	names := m.departures.Names(func(d *peers.Departure) bool { return d.Stores && d.MayReturn() })
 	for _, p := range m.roster.Sharing {
 		if p.Stores {
-			storing = append(storing, p.Name)
+			names = append(names, p.Name)
 		}
 	}
-	return m.eviction.Save(storing)
+	names = append(names, m.toSave.storingAtClose...)
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // appendChangedRetention appends the retention to an origin record, unless the

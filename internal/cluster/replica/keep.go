@@ -74,8 +74,8 @@ func (m *Member) setLate(sp *Space) bool {
 	return true
 }
 
-// adopt makes a map of this member late because another member or the data directory
-// says that it is.
+// adopt makes a map of this member late without a load, for example because another
+// member or the data directory says that it is.
 func (m *Member) adopt(sp *Space) {
 	if !m.setLate(sp) {
 		return
@@ -121,13 +121,16 @@ func (m *Member) followPeer(p *peers.Peer, before Announcement) {
 	if isNew && before.Process != 0 {
 		m.forgetHolder(p)
 	}
+	mayHold := p.HasMany
 	for id := range p.SpaceIDs {
-		m.noteHolding(m.spaces[id], p, true)
+		sp := m.spaces[id]
+		m.noteHolding(sp, p, true)
+		mayHold = mayHold || sp != nil && sp.IsLate()
 	}
 	if isNew {
 		m.hurryLoads()
 	}
-	if isNew && p.HasMany {
+	if isNew && mayHold {
 		p.NeedsSurvey, m.keeping.checkAt = true, m.now
 	}
 	isClosing, isCandidate := p.Closing && !before.Closing, p.TakesMaps() && (isNew || !before.TakesMaps())
@@ -193,7 +196,7 @@ func (m *Member) tickKeeping() {
 }
 
 // survey sends the digests of all late maps to the members that need it. Their
-// answers show which of the maps they have.
+// answers show which of the maps they have, and they learn that those are late.
 func (m *Member) survey() {
 	var list []format.Digest
 	for _, p := range m.roster.Sharing {
@@ -204,7 +207,7 @@ func (m *Member) survey() {
 			list = digestsOf(slices.DeleteFunc(slices.Clone(m.opened), func(sp *Space) bool { return !sp.IsLate() || sp.HasGaps }))
 		}
 		if len(list) > 0 {
-			m.sendDigests(format.Route{To: p.Name, Stream: true}, format.WantsReply, list)
+			m.sendDigests(format.Route{To: p.Name, Stream: true}, format.WantsReply|format.AreLate, list)
 		}
 		p.NeedsSurvey = false
 	}

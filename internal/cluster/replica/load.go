@@ -76,10 +76,17 @@ func (m *Member) beginLoad(sp *Space) {
 }
 
 // endLoad is called when a space has its entries, or there is nobody to ask.
-func (sp *Space) endLoad() {
+func (m *Member) endLoad(sp *Space) {
+	if sp.IsLoading() { // it may have been blank
+		m.noteUnsavedSpace(sp)
+	}
 	sp.load = nil
 	sp.SetParallel(false)
 }
+
+// isBlank reports whether a load has found nothing yet. Such a map is not stored,
+// because the next process would take it for a complete copy.
+func (sp *Space) isBlank() bool { return sp.IsLoading() && !sp.load.hasCopy && sp.Count() == 0 }
 
 // asks reports whether a member that shares data is asked for a space.
 func (sp *Space) asks(p *peers.Peer) bool {

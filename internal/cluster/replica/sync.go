@@ -81,7 +81,7 @@ func (m *Member) mapsSharedWith(name string) []*Space {
 // also for those of its other maps, of which it may have the only copy.
 func (m *Member) Close(t Time) (own, late, all *Ticket) {
 	m.begin(t)
-	m.closing = true
+	m.closing, m.toSave.storingAtClose = true, m.storing()
 	m.announce()
 	m.TellAll() // a voter that leaves unannounced seems cut off
 	m.concludeAll()
