@@ -269,6 +269,28 @@ func TestCutOffMembersConfirmNothing(t *testing.T) {
 	}
 }
 
+func TestRestartDoesNotEndCutOff(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.opts.Dir = "/data"
+		s.prepare = func(node *cluster.Node) { cluster.OpenMap[int](node, "early") }
+		s.start("a", "b")
+		s.lose("a")
+		restart := func() { time.Sleep(15 * time.Second); s.kill("b"); s.start("b") }
+		for range 2 {
+			restart()
+			s.must(s.open("b", "early").Put("n", 1))
+			if err := s.sync("b"); !errors.Is(err, cluster.ErrNotConfirmed) {
+				t.Fatalf("Sync returns %v, want ErrNotConfirmed", err)
+			}
+		}
+		s.must(s.nodes["b"].Memberlist().ForceRemove("a"))
+		s.must(s.sync("b"))
+		restart()
+		s.count("b", "early")
+	})
+}
+
 // No other member has the map, but each of them would have kept it.
 func TestCutOffMemberConfirmsNoLateMap(t *testing.T) {
 	t.Parallel()

@@ -10,12 +10,16 @@ import (
 )
 
 // Retention is what the next process must know about the eviction of
-// tombstones. In a Restorer, its times are running times.
+// tombstones, and about the other members. In a Restorer, its times are running times.
 type Retention struct {
 	// Horizon is the time before which tombstones were evicted, or
 	// entries.Never if none were.
 	Horizon time.Duration
 	Holders []Holder
+	// Unreachable are the members that may run on the other side of a partition. Each
+	// is stored as an absent holder that lacks no deletions. They precede Holders,
+	// because 0.16.3 takes the last item with a name.
+	Unreachable []string
 }
 
 // Holder is a member that may return with data.
@@ -36,6 +40,9 @@ const (
 // removed key, so the records keep format 1.
 func (w Recorder) AppendRetention(origin []byte, r Retention) []byte {
 	origin = w.appendHolder(origin, Holder{Name: horizonKey, Since: r.Horizon})
+	for _, name := range r.Unreachable {
+		origin = w.appendHolder(origin, Holder{Name: name, Since: entries.Never, IsAbsent: true})
+	}
 	for _, h := range r.Holders {
 		origin = w.appendHolder(origin, h)
 	}
@@ -55,7 +62,11 @@ func (w Recorder) appendHolder(b []byte, h Holder) []byte {
 func (r *reader) retention(now time.Duration) *Retention {
 	retention := &Retention{Horizon: r.holder(now).Since}
 	for !r.Empty() {
-		retention.Holders = append(retention.Holders, r.holder(now))
+		if h := r.holder(now); h.IsAbsent && h.Since == entries.Never {
+			retention.Unreachable = append(retention.Unreachable, h.Name)
+		} else {
+			retention.Holders = append(retention.Holders, h)
+		}
 	}
 	return retention
 }

@@ -10,7 +10,7 @@ import (
 
 func TestRetention(t *testing.T) {
 	w := Recorder{Now: time.Hour, Running: time.Hour}
-	want := Retention{Horizon: -time.Minute, Holders: []Holder{{"a", entries.Never, false}, {"b", time.Second, true}}}
+	want := Retention{Horizon: -time.Minute, Holders: []Holder{{"a", entries.Never, false}, {"b", time.Second, true}}, Unreachable: []string{"b"}}
 	plain := w.Origin(Age{Origin: 7}, 0, nil, Annotation{})
 	extended := w.AppendRetention(plain, want)
 	var r Restorer

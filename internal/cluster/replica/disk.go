@@ -16,15 +16,16 @@ import (
 
 // pendingSave holds what must be stored on disk.
 type pendingSave struct {
-	restoring       bool              // the entries that are being set are on the disk already
-	uptime          time.Duration     // how long previous processes have run, without the time before now
-	spaces          []*Space          // with changes
-	size            int               // of the changed keys in bytes, each with entries.Overhead
-	next            Unsaved           // without the Records
-	retention       *format.Retention // the one in the records; nil if that is not known
-	storingAtClose  []string          // see Member.storing
-	annotation      format.Annotation
-	isNewAnnotation bool // it has changed since the last call of Unsaved
+	restoring      bool              // the entries that are being set are on the disk already
+	uptime         time.Duration     // how long previous processes have run, without the time before now
+	spaces         []*Space          // with changes
+	size           int               // of the changed keys in bytes, each with entries.Overhead
+	next           Unsaved           // without the Records
+	retention      *format.Retention // the one in the records; nil if that is not known
+	storingAtClose []string          // see Member.storing
+	annotation     format.Annotation
+	unreachable    []string // see Member.noteUnreachable
+	needsOrigin    bool     // it or the annotation has changed since the last call of Unsaved
 }
 
 // Unsaved is what has changed since the last call of Member.Unsaved.
@@ -102,13 +103,13 @@ func (m *Member) noteDiscarded(sp *Space, discarded []*entries.Entry) {
 
 // HasUnsaved reports whether anything has changed since the last call of
 // Unsaved.
-func (m *Member) HasUnsaved() bool { return len(m.toSave.spaces) > 0 || m.toSave.isNewAnnotation }
+func (m *Member) HasUnsaved() bool { return len(m.toSave.spaces) > 0 || m.toSave.needsOrigin }
 
 // SetAnnotation sets what is stored with the maps for package cluster. It has at most
 // format.MaxAnnotation bytes, and returns in Restorer.Annotation.
 func (m *Member) SetAnnotation(data string) {
 	if j := &m.toSave; data != j.annotation.Data {
-		j.annotation, j.isNewAnnotation = format.Annotation{Data: data}, true
+		j.annotation, j.needsOrigin = format.Annotation{Data: data}, true
 	}
 }
 
@@ -136,7 +137,7 @@ func (m *Member) Unsaved(t Time) Unsaved {
 		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil, format.Annotation{}))
 	}
 	j.spaces, j.size = nil, 0
-	j.annotation.IsKnown, j.isNewAnnotation = true, false
+	j.annotation.IsKnown, j.needsOrigin = true, false
 	j.next = Unsaved{}
 	return u
 }
@@ -168,7 +169,19 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 }
 
 // retentionToSave returns what the next process must know about the other members.
-func (m *Member) retentionToSave() format.Retention { return m.eviction.Save(m.storing()) }
+func (m *Member) retentionToSave() format.Retention {
+	r := m.eviction.Save(m.storing())
+	r.Unreachable = m.departures.Names((*peers.Departure).MayRun)
+	return r
+}
+
+// noteUnreachable asks for a record if the unreachable members have changed. Otherwise
+// a restart would let a member that is cut off confirm its writes.
+func (m *Member) noteUnreachable() {
+	if j, names := &m.toSave, m.departures.Names((*peers.Departure).MayRun); m.Persistent && !slices.Equal(names, j.unreachable) {
+		j.unreachable, j.needsOrigin = names, true
+	}
+}
 
 // storing returns the members that may have late maps in a data directory, and have
 // not passed them on. A closing member takes none, so it forgets nobody.
@@ -188,7 +201,7 @@ func (m *Member) storing() []string {
 // records have it. It grows with the cluster, and rarely changes.
 func (m *Member) appendChangedRetention(origin []byte) []byte {
 	saved, r := m.toSave.retention, m.retentionToSave()
-	if saved != nil && saved.Horizon == r.Horizon && slices.Equal(saved.Holders, r.Holders) {
+	if saved != nil && saved.Horizon == r.Horizon && slices.Equal(saved.Holders, r.Holders) && slices.Equal(saved.Unreachable, r.Unreachable) {
 		return origin
 	}
 	m.toSave.retention = &r

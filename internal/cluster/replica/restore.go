@@ -25,10 +25,14 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 		m.eviction.Restore(r.Retention, r.Running, m.now)
 		for _, h := range r.Retention.Holders {
 			if !h.IsAbsent { // after a stop of all members, it may have late maps that this one lacks
-				m.departures.Recall(h.Name, m.now)
+				m.departures.Recall(h.Name, m.now, false)
 			}
 			m.updateHold(h.Name)
 		}
+		for _, name := range r.Retention.Unreachable {
+			m.departures.Recall(name, m.now, true)
+		}
+		m.toSave.unreachable = r.Retention.Unreachable
 	}
 	stopped := time.Duration(0) // how long no process of this member was running
 	if m.wall > r.Wall && r.Wall > 0 {
