@@ -13,6 +13,9 @@ import (
 // Topic delivers messages to all subscribers on all members, each at most once.
 // Open it with [OpenTopic]. Use a [Map] for what must not be missed. All methods
 // are safe for concurrent use.
+//
+// A message can overtake an earlier [Map.Put] of its publisher. So invalidate a
+// cache of a map with [Map.Watch], not with a message.
 type Topic[T any] struct{ handle }
 
 // Message is a message of a Topic.

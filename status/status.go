@@ -4,8 +4,8 @@
 //	mux.Handle("/debug/members/", status.Handler(list))
 //
 // Mount the handler where only operators have access: it shows the addresses
-// and metadata of all members, but no encryption keys. All requests are
-// read-only.
+// and metadata of all members, and with [SharedData] also the keys and values of
+// maps. It shows no encryption keys. All requests are read-only.
 package status
 
 import (
