@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -279,7 +280,9 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 	defer n.release(all)
 	if isMember {
 		if n.awaitTicket(own, n.store.Progress, n.opts.LeaveTimeout) && n.awaitTicket(late, n.store.Progress, n.opts.LeaveTimeout) {
-			n.awaitTicket(all, n.store.Progress, flushTimeout)
+			if !n.awaitTicket(all, n.store.Progress, flushTimeout) && n.onlyStartersRemain(all) {
+				n.awaitTicket(all, n.store.Progress, n.opts.LeaveTimeout)
+			}
 		}
 		n.flush()
 	}
@@ -287,6 +290,20 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 		return err
 	}
 	return n.checkHandedOver(late, isMember)
+}
+
+// onlyStartersRemain reports whether the members that could confirm a ticket are all
+// starting. They then have no other source for its maps.
+func (n *Node) onlyStartersRemain(ticket *replica.Ticket) bool {
+	n.mu.Lock()
+	awaited := n.store.Awaited(ticket)
+	n.mu.Unlock()
+	v := n.view()
+	hasStarted := func(name string) bool {
+		m := v.find(name)
+		return m != nil && m.Status != Starting
+	}
+	return len(awaited) > 0 && !slices.ContainsFunc(awaited, hasStarted)
 }
 
 // checkHandedOver returns an error if members remain, but have not confirmed the
