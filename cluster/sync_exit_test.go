@@ -118,7 +118,12 @@ func TestRejectedNodeWithCompanion(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, 2, func(t *testing.T, c *testCluster) {
+			run(t, 0, func(t *testing.T, c *testCluster) {
+				for _, name := range []string{"n0", "n1"} {
+					node := c.new(name)
+					openMaps([]*Node{node}) // before Start, so that the companion is not asked to keep it
+					c.add(node)
+				}
 				job, reject := c.startWalled(false)
 				c.start("companion")
 				before(c)
