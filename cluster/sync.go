@@ -278,10 +278,11 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 	defer n.release(own)
 	defer n.release(late)
 	defer n.release(all)
+	var notLoaded error
 	if isMember {
 		if n.awaitTicket(own, n.store.Progress, n.opts.LeaveTimeout) && n.awaitTicket(late, n.store.Progress, n.opts.LeaveTimeout) {
-			if !n.awaitTicket(all, n.store.Progress, flushTimeout) && n.onlyStartersRemain(all) {
-				n.awaitTicket(all, n.store.Progress, n.opts.LeaveTimeout)
+			if !n.awaitTicket(all, n.store.Progress, flushTimeout) {
+				notLoaded = n.awaitStarters(all)
 			}
 		}
 		n.flush()
@@ -289,7 +290,26 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 	if err := cmp.Or(n.checkHandedOver(own, isMember), n.checkReached(n.stopping, own)); err != nil || !isMember {
 		return err
 	}
-	return n.checkHandedOver(late, isMember)
+	return cmp.Or(n.checkHandedOver(late, isMember), notLoaded)
+}
+
+// awaitStarters waits for a ticket while only starting members could confirm it. It
+// returns an error if the last replica of a map leaves before they have loaded it.
+// The ticket's messages queue behind that download, so the link shows the progress.
+func (n *Node) awaitStarters(ticket *replica.Ticket) error {
+	for n.onlyStartersRemain(ticket) {
+		acknowledged := n.link.Acknowledged()
+		switch {
+		case n.awaitTicket(ticket, n.store.Progress, n.opts.LeaveTimeout):
+			return nil
+		case n.link.IsSending() && n.link.Acknowledged() != acknowledged:
+		case n.opts.Dir == "" && n.onlyStartersRemain(ticket):
+			return n.checkHandedOver(ticket, true)
+		default:
+			return nil
+		}
+	}
+	return nil
 }
 
 // onlyStartersRemain reports whether the members that could confirm a ticket are all

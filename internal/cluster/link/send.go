@@ -211,6 +211,13 @@ func (l *Link) IsSending() bool {
 	return l.size > 0
 }
 
+// Acknowledged returns a number that grows whenever a member acknowledges a stream.
+func (l *Link) Acknowledged() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.acked
+}
+
 // Sent returns the total length of the messages for members so far.
 func (l *Link) Sent() int64 {
 	l.mu.Lock()
