@@ -75,7 +75,7 @@ func (s snapshot) replaces(other snapshot) bool {
 // catchUp is the pull that follows the joins of a newcomer.
 type catchUp struct {
 	joins   atomic.Int64 // number of joins in progress
-	changes atomic.Int64 // how often best was replaced
+	changes atomic.Int64 // how often catchUpDelay has begun again
 
 	mu          sync.Mutex // no other lock is taken while it is held
 	isScheduled bool
@@ -95,6 +95,8 @@ func (c *catchUp) add(s snapshot, isNewcomer bool) (isFirst bool) {
 	if c.isScheduled && s.replaces(c.best) {
 		c.best, dropped = s, c.best
 		c.changes.Add(1)
+	} else if c.isScheduled && !isNewcomer && s.from != (swim.Peer{}) {
+		c.changes.Add(1) // a further call of Join may have reached members that do not know this node yet
 	}
 	return isFirst
 }
@@ -146,8 +148,8 @@ func (s *Syncer) runCatchUp() {
 }
 
 // awaitJoins waits until the joins have ended, and catchUpDelay has passed since the
-// best one. It waits for a silent seed only as long as its join could be quick. It
-// returns false if the node shuts down.
+// best one, and since any further call of Join. It waits for a silent seed, or for such
+// calls, only as long as a join could be quick. It returns false if the node shuts down.
 func (s *Syncer) awaitJoins() bool {
 	for waited := catchUpDelay; ; waited += catchUpDelay {
 		moved, changes := s.line.moved.Load(), s.catchUp.changes.Load()
@@ -156,7 +158,7 @@ func (s *Syncer) awaitJoins() bool {
 		case <-s.Tasks.Closed():
 			return false
 		}
-		haveEnded := s.catchUp.joins.Load() == 0 && s.catchUp.changes.Load() == changes
+		haveEnded := s.catchUp.joins.Load() == 0 && (s.catchUp.changes.Load() == changes || waited >= maxQuickJoin)
 		areSilent := s.line.moved.Load() == moved && waited >= maxQuickJoin
 		if haveEnded || areSilent {
 			return true

@@ -1,6 +1,7 @@
 package statesync
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,6 +49,28 @@ func TestJoinsOfNewcomerShareOnePull(t *testing.T) {
 	}
 	if !c.add(good, true) {
 		t.Error("a join after the pull schedules none")
+	}
+}
+
+// Serf's tests rely on this order, too: a node that joins two others pulls after them.
+func TestFurtherJoinPostponesPull(t *testing.T) {
+	own := snapshot{from: swim.Peer{Name: "seed"}, hasData: true, isHolder: true, isQuick: true}
+	for calls, want := range map[int]time.Duration{0: catchUpDelay, 1: 2 * catchUpDelay, 100: maxQuickJoin} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &Syncer{Config: Config{Tasks: task.NewGroup()}}
+			s.catchUp.add(own, true)
+			var joins sync.WaitGroup
+			defer joins.Wait()
+			joins.Go(func() {
+				for range calls {
+					time.Sleep(catchUpDelay / 3)
+					s.catchUp.add(own, false)
+				}
+			})
+			if begun := time.Now(); !s.awaitJoins() || time.Since(begun) != want {
+				t.Errorf("with %d further joins, the pull waits for %v, want %v", calls, time.Since(begun), want)
+			}
+		})
 	}
 }
 
