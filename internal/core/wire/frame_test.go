@@ -55,8 +55,9 @@ func TestKeyIsNeverPrinted(t *testing.T) {
 		inner Key
 		ptr   *Key
 	}
-	// secrets are the first two bytes of the key in the formats of the verbs.
-	secrets := []string{"abk", "ab4b", "171 75", "ab 4b", "10101011 01001011", "0xab, 0x4b", "u+00ab", "253 113"}
+	// secrets are the first bytes of the key in the formats of the verbs. Two
+	// bytes in hexadecimal could also be part of a printed address.
+	secrets := []string{"abk", "ab4bab4b", "171 75", "ab 4b", "10101011 01001011", "0xab, 0x4b", "u+00ab", "253 113"}
 	values := []any{k, *k, holder{*k, *k, k}, &holder{*k, *k, k}, []*Key{k}, []Key{*k}, map[string]*Key{"k": k}}
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%X", "% x", "%d", "%08b", "%o", "%U", "%t", "%p"} {
 		for _, v := range values {
