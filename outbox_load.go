@@ -5,7 +5,9 @@ package memberlist
 //
 // Forward ignores only the goroutine of MergeRemoteState. Another one may have a
 // write that nobody else passes on, such as that of a direct message. If
-// MergeRemoteState forwards on another goroutine, that only costs traffic.
+// MergeRemoteState forwards on another goroutine, that only costs traffic. A load
+// calls Forward for each entry, so with the goroutine's ID instead of a task.Mark,
+// a large state would take several times as long (outboxtest.BenchmarkLoad).
 //
 // The latest writes in the state are still on their way. When their bundles arrive,
 // they are not new to the Delegate, and would stop at this node. So it relays all

@@ -21,7 +21,8 @@ package broadcast
 //
 // A node could instead poll, and recognize new messages by their hash. That
 // takes five to ten times as long, and four times the bytes if a Delegate
-// stamps each copy.
+// stamps each copy. A field for an explicit link would serve only the programs
+// that set it, so the ID would have to stay for all others.
 //
 // If a later Go changes the text, no queue finds its node, and each counts as
 // an application's own queue: it is polled, and its broadcasts go to random
