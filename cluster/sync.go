@@ -33,7 +33,8 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // of the watch streams (see Config.DisableFastCrashDetection) and a refused
 // connection. A firewall that rejects traffic does not suffice. Nor does a proxy
 // that closes connections. So a last survivor behind a sidecar, or without watch
-// streams, gets the error, too.
+// streams, gets the error, too. A leave without Close looks like a change of address,
+// so the last member waits a few seconds for that member: see ChangeKeys.
 //
 // With Options.Dir, the changes are on the disk even if Sync returns
 // ErrNotConfirmed.
@@ -107,10 +108,28 @@ func (n *Node) replicateToAny(ctx context.Context) error {
 	if err := n.awaitStart(ctx); err != nil {
 		return err
 	}
-	var ticket *replica.Ticket
-	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Confirm(t) })
+	ticket := n.confirm()
 	defer n.release(ticket)
-	return n.awaitAny(ctx, ticket)
+	return n.awaitAnyOrMover(ctx, ticket)
+}
+
+// confirm returns a ticket for the changes so far, which the caller must release.
+func (n *Node) confirm() (ticket *replica.Ticket) {
+	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Confirm(t) })
+	return ticket
+}
+
+// awaitAnyOrMover is like awaitAny, but does not mistake a move for a leave.
+func (n *Node) awaitAnyOrMover(ctx context.Context, ticket *replica.Ticket) error {
+	if err := n.awaitAny(ctx, ticket); err != nil {
+		return err
+	}
+	if isBack, err := n.awaitMover(ctx, ticket); !isBack {
+		return err
+	}
+	again := n.confirm()
+	defer n.release(again)
+	return n.awaitAny(ctx, again)
 }
 
 // replicateToVoters is replicate for a shard with a quorum. Receipts count only
@@ -134,7 +153,7 @@ func (n *Node) replicateToVoters(ctx context.Context, lease runner.Lease) (err e
 	case !confirmed:
 		return n.replicateToAny(ctx)
 	}
-	return n.awaitAny(ctx, rest)
+	return n.awaitAnyOrMover(ctx, rest)
 }
 
 // lostShardError returns the error of a Sync whose shard is lost. That usually
@@ -269,6 +288,16 @@ const flushTimeout = time.Second
 // handOver passes the data of a closing node to another member. It returns an
 // error if changes of this node are not confirmed.
 func (n *Node) handOver(list *memberlist.Memberlist) error {
+	missedMover, err := n.tryHandOver(list)
+	if missedMover {
+		_, err = n.tryHandOver(list)
+	}
+	return err
+}
+
+// tryHandOver is one attempt of handOver. It reports whether a member that could have
+// confirmed the changes was moving, and is back.
+func (n *Node) tryHandOver(list *memberlist.Memberlist) (missedMover bool, _ error) {
 	var own, late, all *replica.Ticket
 	isMember := false
 	n.updateStore(func(store *replica.Member, t replica.Time) {
@@ -286,11 +315,12 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 			}
 		}
 		n.flush()
+		missedMover, _ = n.awaitMover(context.Background(), own, late) // fails only after Shutdown
 	}
 	if err := cmp.Or(n.checkHandedOver(own, isMember), n.checkReached(n.stopping, own)); err != nil || !isMember {
-		return err
+		return missedMover, err
 	}
-	return cmp.Or(n.checkHandedOver(late, isMember), notLoaded)
+	return missedMover, cmp.Or(n.checkHandedOver(late, isMember), notLoaded)
 }
 
 // awaitStarters waits for a ticket while only starting members could confirm it. It

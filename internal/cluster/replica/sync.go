@@ -112,6 +112,17 @@ func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 	return sp, holders
 }
 
+// CouldConfirm reports whether a member with this announcement could confirm some of
+// the remaining changes of a ticket.
+func (m *Member) CouldConfirm(a Announcement, t *Ticket) bool {
+	for space := range t.Unconfirmed {
+		if !a.Visitor && (a.Lists(space.ID) || a.Keeps && m.spaces[space.ID].IsLate()) {
+			return true
+		}
+	}
+	return false
+}
+
 // Awaited returns the members that are listed as alive, and could confirm the
 // remaining changes of a ticket.
 func (m *Member) Awaited(t *Ticket) (names []string) {

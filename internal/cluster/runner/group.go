@@ -80,6 +80,16 @@ func (g *Group) NoteLeaving() {
 // know its status. It returns an error if their state has not followed.
 func (g *Group) Drain(ctx context.Context) error { return g.newDrainer(g.opened()).drain(ctx) }
 
+// ReportedLoss returns an error if Drain has reported that shards have lost their state.
+func (g *Group) ReportedLoss() error {
+	for _, s := range g.opened() {
+		if err := s.reportedLoss(); err != nil {
+			return notFollowed(s.opts.Name, err)
+		}
+	}
+	return nil
+}
+
 // newDrainer returns a drainer that hands some Shards over.
 func (g *Group) newDrainer(list []*Shards) *drainer {
 	d := &drainer{

@@ -1,0 +1,30 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// A signal handler and the function main may both call Close. Either can decide the
+// exit status.
+func TestEachCloseReportsLostWrite(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		maps := openMaps(c.nodes)
+		time.Sleep(2 * time.Second)
+		c.net.Partition([]string{"n1"})
+		c.put(maps[1], "tea", 250)
+		results := make(chan error, 3)
+		for range 2 {
+			go func() { results <- c.nodes[1].Close() }()
+		}
+		time.Sleep(time.Minute)
+		results <- c.nodes[1].Close()
+		for range cap(results) {
+			if err := <-results; !errors.Is(err, ErrNotConfirmed) {
+				t.Errorf("Close returns %v, want ErrNotConfirmed", err)
+			}
+		}
+	})
+}

@@ -1,0 +1,112 @@
+package movetest
+
+// These tests move a member during a call of another one. That member sees a leave,
+// and a join about half a second later.
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/cluster"
+)
+
+var nextKey = bytes.Repeat([]byte{2}, 32)
+
+// atEachMoment runs f for several times from a move until a call. The move is within
+// the call if that time is negative.
+func atEachMoment(t *testing.T, f func(s *site, moveAndWait func(*process))) {
+	for _, ms := range []time.Duration{-5, -3, -1, 0, 10, 200, 390, 450} {
+		delay := ms * time.Millisecond
+		t.Run(delay.String(), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite(t)
+				f(s, func(p *process) {
+					time.Sleep(5 * time.Second)
+					time.AfterFunc(-delay, func() { s.move(p) })
+					time.Sleep(delay)
+				})
+			})
+		})
+	}
+}
+
+// rotate replaces the key. It retries once, because a call to a member that moves
+// may fail.
+func (s *site) rotate(p *process) {
+	s.Helper()
+	_, err := p.RotateKey(s.within(time.Minute), nextKey)
+	if errors.Is(err, cluster.ErrMemberGone) {
+		time.Sleep(time.Second)
+		_, err = p.RotateKey(s.within(time.Minute), nextKey)
+	}
+	s.must(err)
+}
+
+// wantOnlyNextKey checks that each process is a member, and has only nextKey.
+func (s *site) wantOnlyNextKey() {
+	s.Helper()
+	time.Sleep(5 * time.Second)
+	results, err := s.all[0].ChangeKeys(s.within(time.Minute), cluster.ListKeys, nil)
+	if err != nil || len(results) != len(s.all) {
+		s.Fatalf("%d of %d members list their keys: %v", len(results), len(s.all), err)
+	}
+	for _, r := range results {
+		if len(r.Keys) != 1 || !bytes.Equal(r.Keys[0], nextKey) {
+			s.Errorf("%s has the keys %x", r.Member, r.Keys)
+		}
+	}
+}
+
+func TestRotateKeyReachesMemberThatMoves(t *testing.T) {
+	for _, mover := range []string{"c", "visitor"} {
+		t.Run(mover, func(t *testing.T) {
+			atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+				a, _ := s.start("a", nil), s.start("b", nil)
+				moveAndWait(s.start(mover, nil))
+				s.rotate(a)
+				s.wantOnlyNextKey()
+			})
+		})
+	}
+}
+
+// The command memberlist joins, and rotates the key at once. It has not seen the leave.
+func TestNewVisitorRotatesKeyOfMemberThatMoves(t *testing.T) {
+	atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+		s.start("a", nil)
+		moveAndWait(s.start("b", nil))
+		s.rotate(s.start("visitor", nil))
+		s.wantOnlyNextKey()
+	})
+}
+
+// The only other replica seems to have left, but this member is not the last one.
+func TestWriteOutlivesMoveOfOnlyReplica(t *testing.T) {
+	for call, confirm := range map[string]func(*site, *process) error{
+		"Sync":  func(s *site, p *process) error { defer s.net.Crash(p.name); return p.Sync(s.within(time.Minute)) },
+		"Close": func(_ *site, p *process) error { return p.Close() },
+	} {
+		for _, name := range []string{"values", "late"} {
+			t.Run(fmt.Sprint(call, "/", name), func(t *testing.T) {
+				atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+					a, b := s.start("a", nil), s.start("b", nil)
+					values := cluster.OpenMap[string](b.Node, name)
+					_, err := values.Wait(s.within(time.Minute))
+					s.must(err)
+					moveAndWait(a)
+					s.must(values.Put("key", "value"))
+					s.must(confirm(s, b))
+					time.Sleep(settleTime)
+					if _, ok := cluster.OpenMap[string](a.Node, name).Get("key"); !ok {
+						s.Error("the write is lost")
+					}
+				})
+			})
+		}
+	}
+}
