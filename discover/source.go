@@ -90,6 +90,9 @@ func File(path string) Source {
 // calls them concurrently. It returns an error if all of them do, or if one does
 // and the others have no address. Otherwise it logs the error of a source to
 // slog.Default, once until that source succeeds.
+//
+// While one source fails, a new node that keeps state starts no cluster: see
+// Config.MayStartEmpty. A file or a DNS name that does not exist causes no such wait.
 func Merge(sources ...Source) Source {
 	sources = slices.Clone(sources)
 	for i, source := range sources {
@@ -117,6 +120,7 @@ func Merge(sources ...Source) Source {
 				slog.WarnContext(ctx, "memberlist: one of several sources of addresses has failed", "source", i+1, "error", err)
 			}
 			failed[i] = err != nil
+			join.ReportGap(ctx, err)
 		}
 		slices.Sort(addrs)
 		return slices.Compact(addrs), nil

@@ -46,6 +46,7 @@ type source struct {
 	seeds        seeds
 	hasAdopted   bool        // the kind called: a polled source has ended, and has left its seeds to it
 	latest       *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
+	gap          error       // that of latest, or of the attempt in progress
 	addedAt      time.Time   // when Poll has added it
 	answeredAt   time.Time   // when it has first returned addresses; zero before
 	regular      schedule
@@ -90,7 +91,7 @@ func (s *source) finish(r *pollResult) {
 	if s.latest != nil && s.latest.isComplete() != r.isComplete() {
 		s.resetPause()
 	}
-	s.latest = r
+	s.latest, s.gap = r, r.gap
 	if r.sourceErr == nil {
 		s.update(r.found)
 	}
@@ -127,18 +128,20 @@ func (s *source) call() *pollResult {
 	defer func() { <-s.calling }()
 	ctx, cancel := context.WithTimeout(s.ctx, lookupTimeout)
 	defer cancel()
+	ctx, gap := withGaps(ctx)
 	addrs, err := s.addresses(ctx)
 	if err != nil {
 		return &pollResult{sourceErr: err}
 	}
 	valid, invalid := Check(addrs)
-	return &pollResult{texts: SplitList(addrs), valid: valid, invalid: invalid}
+	return &pollResult{texts: SplitList(addrs), valid: valid, invalid: invalid, gap: gap()}
 }
 
 // pollResult is the result of a regular attempt of a polled source.
 type pollResult struct {
 	sourceErr   error           // the error of the source; then nothing was joined
 	texts       []string        // the addresses that it has returned
+	gap         error           // why some may be missing, if the node must wait for them: see ReportGap
 	valid       []string        // those with a valid form
 	invalid     []*AddressError // the errors of the others
 	joinErr     error           // the errors of all addresses, including the invalid ones
@@ -156,7 +159,7 @@ func (r *pollResult) err() error {
 }
 
 // isComplete reports whether the attempt has left nothing to look for.
-func (r *pollResult) isComplete() bool { return r.err() == nil && !r.alone }
+func (r *pollResult) isComplete() bool { return r.err() == nil && r.gap == nil && !r.alone }
 
 // isFaulty reports whether the source has failed, or returned invalid addresses.
 func (r *pollResult) isFaulty() bool { return r.sourceErr != nil || len(r.invalid) > 0 }
@@ -195,8 +198,9 @@ func searchOf(sources []*source) (sum Search) {
 			if !onlyNotFound(r.sourceErr) {
 				sum.Unknown = cmp.Or(sum.Unknown, r.sourceErr)
 			}
-			alone = alone && r.alone && !r.found.usesDNS()
+			alone = alone && r.alone && !r.found.usesDNS() && r.gap == nil
 		}
+		sum.Failure, sum.Unknown = cmp.Or(sum.Failure, s.gap), cmp.Or(sum.Unknown, s.gap)
 	}
 	sum.Done = sum.Done && !waiting
 	sum.OnlySelf = sum.Done && alone && sum.Err == nil

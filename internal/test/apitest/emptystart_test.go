@@ -161,6 +161,10 @@ var obstacles = map[string]obstacle{
 	"one source fails, and the name of another does not exist": sourceObstacle(func(ctx context.Context) ([]string, error) {
 		return discover.Merge(missingRecords, failingSource)(ctx)
 	}, "registry is down"),
+	"one source fails, and another lists only new nodes": func(b *bootstrap) (discover.Source, string, func()) {
+		registry, culprit, repair := sourceObstacle(failingSource, "registry is down")(b)
+		return discover.Merge(b.seeds("a", "b"), registry), culprit, repair
+	},
 }
 
 func sourceObstacle(broken discover.Source, culprit string) obstacle {
@@ -278,6 +282,9 @@ func TestNodeStartsAloneIfSeedsHaveAnswered(t *testing.T) {
 		"a test has yet to start them": {func(b *bootstrap) discover.Source { b.Transport("b"); return b.seeds("a", "b") }, 21 * time.Second},
 		"their name does not exist":    {func(*bootstrap) discover.Source { return discover.Static("b.test") }, time.Minute},
 		"there are no SRV records":     {func(*bootstrap) discover.Source { return missingRecords }, time.Minute},
+		"further sources do not exist": {func(b *bootstrap) discover.Source {
+			return discover.Merge(b.seeds("a", "b"), missingRecords, discover.File("testdata/missing"))
+		}, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
