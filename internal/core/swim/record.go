@@ -115,7 +115,8 @@ type records struct {
 	half             int // number of failed members with which the latest split began
 	reconcileTimeout time.Duration
 
-	leftAt instant // when another member has last left
+	leftAt      instant // when another member has last left
+	givenUpFrom instant // the latest failure whose member was given up after reconcileTimeout
 }
 
 // find returns the record of a name, or nil.
@@ -160,6 +161,7 @@ func (rs *records) dropExpired(now instant) {
 	for i := len(rs.list) - 1; i >= 0; i-- {
 		x := rs.list[i]
 		if x.failed && max(x.failedAt.after(rs.reconcileTimeout), x.restartBy) <= now {
+			rs.givenUpFrom = max(rs.givenUpFrom, x.failedAt)
 			rs.setFailed(x, false, 0)
 		}
 		if x.expires(rs.reconcileTimeout) <= now && (x.rival == nil || x.rival.rejected) && x.test == nil {
