@@ -86,6 +86,18 @@ func (f outboxFlush) isAtRisk() bool {
 	return s.node.syncer.IsUnsaved(unsavedAt) || s.node.conf.Stateless && needsState
 }
 
+// hasNewPutAtRisk reports whether Put was called since the latest flush, and a
+// message is at risk.
+func (s *outboxSender) hasNewPutAtRisk() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	hasNewPut := s.machine.HasPutSinceFlush()
+	s.mu.Unlock()
+	return hasNewPut && outboxFlush{sender: s}.isAtRisk()
+}
+
 // hasGossipedInOutage reports whether an outage may ever have taken a broadcast.
 func (m *Memberlist) hasGossipedInOutage() (has bool) {
 	m.engine.View(func(c *swim.Machine) { has = !c.BroadcastAtRisk().IsZero() })

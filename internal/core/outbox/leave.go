@@ -12,6 +12,7 @@ type safety struct {
 	lostAt  time.Time // when the latest message was added that has been given up unsaved
 	lost    lostKeys  // of those that have expired, or that gossip could not carry either
 	lastPut Seq       // the latest message from Put
+	flushed Seq       // the result of the latest Flush
 
 	reliesOnGossip bool      // gossip has taken the place of such a message's bundle
 	putAckedAt     time.Time // when the receivers last acknowledged a message from Put
@@ -89,8 +90,12 @@ func later(a, b time.Time) time.Time {
 func (m *Machine) Flush() Seq {
 	m.release()
 	m.settlesAt, m.isOutdated = time.Time{}, true // a Tick removes what waits only for that
+	m.safety.flushed = m.log.latest
 	return m.log.latest
 }
+
+// HasPutSinceFlush reports whether a message from Put is newer than each Flush.
+func (m *Machine) HasPutSinceFlush() bool { return m.safety.lastPut > m.safety.flushed }
 
 // IsAcked reports whether no receiver needs a message up to last any more.
 func (m *Machine) IsAcked(last Seq) bool {

@@ -1,0 +1,53 @@
+package memberlist
+
+// This file keeps Shutdown from discarding the last writes.
+
+import (
+	"context"
+	"time"
+)
+
+// closeAfterLastWrites waits for a Leave in progress, saves the Outbox's writes
+// that no Leave has covered, and then closes m.calls. It returns false if another
+// call of Shutdown has closed it.
+//
+// Without Leave, other broadcasts are discarded, as in hashicorp/memberlist. Nothing
+// shows whether they have arrived, so each Shutdown of a busy node would wait.
+func (m *Memberlist) closeAfterLastWrites() bool {
+	select {
+	case m.leaving <- struct{}{}:
+		defer func() { <-m.leaving }()
+		if !m.isShutdown() && m.outbox.hasNewPutAtRisk() {
+			m.saveWithoutLeave()
+		}
+	case <-m.leaveStalls:
+	case <-m.calls.Closed():
+	}
+	return m.calls.Close()
+}
+
+// saveWithoutLeave takes the first two steps of Leave, which log a loss.
+func (m *Memberlist) saveWithoutLeave() {
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+	defer cancel()
+	isHeir, end := m.syncer.BeginLeave()
+	defer end()
+	m.saveLastWrites(ctx, isHeir)
+}
+
+// reportStall lets Shutdown interrupt Leave from shutdownTimeout on, until stop is
+// called. The announcement needs that: unlike the other steps, it has no limit of
+// its own, and it waits for event methods, which may be waiting for Shutdown.
+func (m *Memberlist) reportStall() (stop func()) {
+	stopped := make(chan struct{})
+	timer := time.AfterFunc(shutdownTimeout, func() {
+		select {
+		case m.leaveStalls <- struct{}{}:
+		case <-stopped:
+		}
+	})
+	return func() {
+		timer.Stop()
+		close(stopped)
+	}
+}
