@@ -20,7 +20,7 @@ func (m *Memberlist) closeAfterLastWrites() bool {
 		if !m.isShutdown() && m.outbox.hasNewPutAtRisk() {
 			m.saveWithoutLeave()
 		}
-	case <-m.leaveStalls:
+	case <-m.leaveYields:
 	case <-m.calls.Closed():
 	}
 	return m.calls.Close()
@@ -35,14 +35,12 @@ func (m *Memberlist) saveWithoutLeave() {
 	m.saveLastWrites(ctx, isHeir)
 }
 
-// reportStall lets Shutdown interrupt Leave from shutdownTimeout on, until stop is
-// called. The announcement needs that: unlike the other steps, it has no limit of
-// its own, and it waits for event methods, which may be waiting for Shutdown.
-func (m *Memberlist) reportStall() (stop func()) {
+// yieldToShutdown lets Shutdown interrupt Leave after a delay, until stop is called.
+func (m *Memberlist) yieldToShutdown(delay time.Duration) (stop func()) {
 	stopped := make(chan struct{})
-	timer := time.AfterFunc(shutdownTimeout, func() {
+	timer := time.AfterFunc(delay, func() {
 		select {
-		case m.leaveStalls <- struct{}{}:
+		case m.leaveYields <- struct{}{}:
 		case <-stopped:
 		}
 	})

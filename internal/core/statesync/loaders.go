@@ -54,6 +54,9 @@ func isLoad(theirs *wire.State) bool {
 	return theirs.Features&wire.FeatureMembersOnly == 0 && (theirs.Join || theirs.Features&wire.FeaturePull != 0)
 }
 
+// NumLoaders returns the number of push/pulls in which nodes load this node's state.
+func (s *Syncer) NumLoaders() int { return len(s.loaders.inProgress()) }
+
 // AwaitLoaders waits until the nodes that are loading this node's state have it, or
 // have failed. It does not wait for those that begin later, which could go on for
 // ever. It returns false if ctx is done first.

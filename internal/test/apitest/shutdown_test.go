@@ -3,12 +3,15 @@ package apitest
 // This file checks a Shutdown that is called before Leave has returned.
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 func TestShutdownWaitsForLeave(t *testing.T) {
@@ -49,6 +52,38 @@ func TestShutdownInterruptsBlockedLeave(t *testing.T) {
 			<-left
 			<-events
 			bed.WantComplete(0)
+		})
+	}
+}
+
+// The state takes two seconds on the joiner's line.
+func TestShutdownWaitsOnlyForJoinerWithoutOtherSource(t *testing.T) {
+	for _, hasOtherSource := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			bed := testbed.New(t)
+			create := func(host string, app *nodetest.App) *memberlist.Memberlist {
+				return bed.Create(bed.LANConfig(host), func(c *memberlist.Config) { c.Delegate, c.EnableCompression = app, false })
+			}
+			state := func(bool) []byte { return make([]byte, 2<<20) }
+			seed := create("a", &nodetest.App{State: state})
+			if hasOtherSource {
+				for _, host := range []string{"b", "c"} {
+					bed.Join(create(host, &nodetest.App{State: state}), "a")
+				}
+			}
+			time.Sleep(20 * time.Second)
+			var hasState atomic.Bool
+			joiner := create("new", &nodetest.App{MergeState: func([]byte, bool) { hasState.Store(true) }})
+			bed.SetLine("new", memberlisttest.Line{Down: 8 * memberlisttest.Mbit})
+			go joiner.Join([]string{bed.Addr("a")})
+			time.Sleep(100 * time.Millisecond)
+			go seed.Leave(0)
+			synctest.Wait()
+			begun := time.Now()
+			bed.Stop("a")
+			if took := time.Since(begun); hasOtherSource && took > 200*time.Millisecond || !hasOtherSource && !hasState.Load() {
+				t.Errorf("with another source: %t, Shutdown takes %v; the joiner has the state: %t", hasOtherSource, took, hasState.Load())
+			}
 		})
 	}
 }
