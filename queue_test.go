@@ -499,6 +499,57 @@ func TestUserBroadcastLatency(t *testing.T) {
 	})
 }
 
+// A queue finds its node in the first call of GetBroadcasts. A node that is ready
+// must not leave that call to its first gossip round.
+func TestFirstBroadcastAfterWaitReady(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		var in MessageRecorder
+		seed := env.Create("a", in.Install)
+		time.Sleep(time.Minute)
+		queue := new(TransmitLimitedQueue)
+		b := env.Create("b", func(c *Config) { c.Delegate = &App{Broadcasts: queue.GetBroadcasts} })
+		env.Join(b, seed)
+		if err := b.WaitReady(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		queue.QueueBroadcast(&uniqueMessage{[]byte("first")})
+		time.Sleep(10 * time.Millisecond)
+		if len(in.Take()) == 0 {
+			t.Error("the first broadcast has not arrived within 10 ms")
+		}
+	})
+}
+
+// Nodes that start in a row, as in a program's tests, get each other's first
+// broadcasts, although each is queued before the later nodes join. So Join must not
+// cause the first call of GetBroadcasts.
+func TestFirstBroadcastsAfterJoinReachLaterNodes(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		var nodes []*Memberlist
+		received := make([]MessageRecorder, 5)
+		for i := range received {
+			queue := new(TransmitLimitedQueue)
+			nodes = append(nodes, env.Create(fmt.Sprint(i), received[i].Install, func(c *Config) {
+				c.Delegate.(*App).Broadcasts = queue.GetBroadcasts
+			}))
+			if i > 0 {
+				env.Join(nodes[i], nodes[0])
+			}
+			queue.QueueBroadcast(&uniqueMessage{fmt.Append(nil, i)})
+			time.Sleep(40 * time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		for i := range received {
+			got := string(slices.Concat(received[i].Take()...))
+			for sender := range nodes {
+				if sender != i && !strings.Contains(got, fmt.Sprint(sender)) {
+					t.Errorf("node %d lacks the broadcast of node %d", i, sender)
+				}
+			}
+		}
+	})
+}
+
 // broadcastCoverage returns the average share of the other members that receive
 // a user broadcast of node a. The receivers do not forward it.
 func broadcastCoverage(env *Env, nodes int) float64 {

@@ -31,6 +31,7 @@ type Loop struct {
 	sender  *Sender
 	port    *port
 	start   sync.Once
+	ready   sync.Once
 	started chan struct{} // closed by Start
 	alone   bool          // the latest send has found no member
 
@@ -87,6 +88,16 @@ func (l *Loop) Polled() {
 	if l.isStarted() {
 		l.polls.Add(1)
 		engine.Wake(l.polled)
+	}
+}
+
+// Ready is called when the application learns that the node is ready, and so begins
+// to write. A queue can wake the node only after a first send, which would otherwise
+// wait for a GossipInterval. A join does not end that wait: in it, the nodes that
+// start together join, and get each other's first broadcasts.
+func (l *Loop) Ready() {
+	if l.isStarted() {
+		l.ready.Do(func() { engine.Wake(l.port.wake) })
 	}
 }
 
