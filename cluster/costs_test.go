@@ -14,8 +14,7 @@ import (
 	"github.com/memberlist/memberlist"
 )
 
-// The benchmarks in this file report the ratio of two CPU times. The figures are
-// in docs/cluster/measurements.md.
+// The benchmarks in this file report the ratio of two CPU times.
 
 func cpuTime() time.Duration {
 	var usage syscall.Rusage
