@@ -80,7 +80,8 @@ func (g *Group) NoteLeaving() {
 // know its status. It returns an error if their state has not followed.
 func (g *Group) Drain(ctx context.Context) error { return g.newDrainer(g.opened()).drain(ctx) }
 
-// ReportedLoss returns an error if Drain has reported that shards have lost their state.
+// ReportedLoss returns an error if Drain or Close has found that shards have lost their
+// state.
 func (g *Group) ReportedLoss() error {
 	for _, s := range g.opened() {
 		if err := s.reportedLoss(); err != nil {
@@ -137,6 +138,7 @@ func (g *Group) Close() error {
 	}
 	for _, s := range g.opened() {
 		s.awaitTransfers()
+		s.noteStalls()
 	}
 	g.awaitCallers()
 	return nil
