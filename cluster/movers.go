@@ -2,11 +2,11 @@ package cluster
 
 // A member whose address changes leaves, and joins again a moment later. Close
 // announces itself before its leave, so only a leave without that announcement can be
-// the beginning of a move. Calls that must not miss a member wait for such a member.
+// the beginning of a move. Calls that must not miss a member wait for such a member,
+// and so do its shards.
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -27,10 +27,21 @@ func (n *Node) moveTime() time.Duration { return max(3*time.Second, 10*n.conf.Go
 func (n *Node) noteLeave(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	maps.DeleteFunc(n.movers, func(other string, m mover) bool { return other == name || !time.Now().Before(m.until) })
+	delete(n.movers, name)
 	if a, ok := n.store.Announcement(name); ok && !a.Closing && name != n.conf.Name {
 		n.movers[name] = mover{a, time.Now().Add(n.moveTime())}
+		time.AfterFunc(n.moveTime(), func() { n.expireMover(name) })
 	}
+}
+
+// expireMover forgets a mover, unless it has left again since.
+func (n *Node) expireMover(name string) {
+	n.updateStore(func(*replica.Member, replica.Time) { // which wakes awaitAnyMover
+		if !time.Now().Before(n.movers[name].until) {
+			delete(n.movers, name)
+			n.updateRoster(name)
+		}
+	})
 }
 
 // forgetMover records that the application has removed a member.
@@ -40,23 +51,60 @@ func (n *Node) forgetMover(name string) {
 	delete(n.movers, name)
 }
 
-// recentMovers yields the members that may be moving, or have just moved. n.mu is held.
+// isRecentMover reports whether a member may be moving, or has just moved. n.mu is held.
+func (n *Node) isRecentMover(name string) bool {
+	if !time.Now().Before(n.movers[name].until) {
+		return false
+	}
+	latest, _ := n.store.Announcement(name) // that of Close can arrive after the leave
+	return !latest.Closing
+}
+
+// mayMoveWithShards reports whether a member may be moving while it runs shards. n.mu
+// is held.
+func (n *Node) mayMoveWithShards(name string) bool {
+	if !n.isRecentMover(name) {
+		return false
+	}
+	p := decodeProfile(n.movers[name].Profile)
+	for _, offer := range p.Shards {
+		if !offer.Observes && !p.hasFinalStatus() {
+			return true
+		}
+	}
+	return false
+}
+
+// recentMovers yields the members for which isRecentMover is true. n.mu is held.
 func (n *Node) recentMovers(yield func(string, mover) bool) {
 	for name, m := range n.movers {
-		latest, _ := n.store.Announcement(name) // that of Close can arrive after the leave
-		if time.Now().Before(m.until) && !latest.Closing && !yield(name, m) {
+		if n.isRecentMover(name) && !yield(name, m) {
 			return
 		}
 	}
 }
 
-// awaitMover waits while a member that could have confirmed a ticket may be moving. It
-// reports whether one is back. The changes then need a new ticket.
+// awaitMover waits while a member that could have confirmed some tickets may be moving.
+// It reports whether one is back. The changes then need new tickets.
 func (n *Node) awaitMover(ctx context.Context, tickets ...*replica.Ticket) (isBack bool, err error) {
+	return n.awaitAnyMover(ctx, func(_ string, m mover) bool {
+		return slices.ContainsFunc(tickets, func(t *replica.Ticket) bool { return n.store.CouldConfirm(m.Announcement, t) })
+	})
+}
+
+// awaitReturn waits while a member may be moving, and reports whether it has moved.
+func (n *Node) awaitReturn(member string) bool {
+	isBack, _ := n.awaitAnyMover(context.Background(), func(name string, _ mover) bool { return name == member })
+	return isBack
+}
+
+// awaitAnyMover waits until one of the wanted movers is back, or none may return.
+// isWanted is called with n.mu held.
+func (n *Node) awaitAnyMover(ctx context.Context, isWanted func(string, mover) bool) (isBack bool, err error) {
 	isOver := func() bool {
 		mayReturn := false
 		for name, m := range n.recentMovers {
-			if slices.ContainsFunc(tickets, func(t *replica.Ticket) bool { return n.store.CouldConfirm(m.Announcement, t) }) {
+			if isWanted(name, m) {
 				_, isPresent := n.store.Peer(name)
 				mayReturn, isBack = true, isBack || isPresent
 			}
@@ -67,7 +115,7 @@ func (n *Node) awaitMover(ctx context.Context, tickets ...*replica.Ticket) (isBa
 	needsNoWait := isOver()
 	n.mu.RUnlock()
 	if !needsNoWait {
-		err = n.await(ctx, n.stopping, isOver) // the store's timer makes it notice the time
+		err = n.await(ctx, n.stopping, isOver)
 	}
 	return isBack, err
 }

@@ -5,8 +5,11 @@ package movetest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +27,7 @@ func atEachMoment(t *testing.T, f func(s *site, moveAndWait func(*process))) {
 		t.Run(delay.String(), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
+				t.Cleanup(func() { time.Sleep(settleTime) }) // for dials of the lost address
 				s := newSite(t)
 				f(s, func(p *process) {
 					time.Sleep(5 * time.Second)
@@ -109,4 +113,57 @@ func TestWriteOutlivesMoveOfOnlyReplica(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The others must not take the shards of a member that moves. After a leave without
+// Close, which looks the same, they take them a few seconds later.
+func TestShardsRunOnceDuringMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		for _, name := range voters {
+			s.runShards(s.start(name, nil))
+		}
+		time.Sleep(settleTime)
+		wantOnce := func(when string) {
+			for i := range shardCount {
+				if runs := s.plainRuns[i].Load(); runs != 1 {
+					t.Fatalf("%s, shard %d runs %d times", when, i, runs)
+				}
+			}
+		}
+		c := s.members[2]
+		s.move(c)
+		for range 50 {
+			time.Sleep(100 * time.Millisecond)
+			wantOnce("in the move")
+		}
+		s.must(errors.Join(c.Memberlist().Leave(time.Second), c.Close()))
+		time.Sleep(4 * time.Second)
+		wantOnce("after the leave")
+		time.Sleep(settleTime)
+	})
+}
+
+// The next owner keeps its claim to a shard while it moves, but receives nothing.
+func TestStateFollowsShardToMemberThatMoves(t *testing.T) {
+	atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+		var starts, stale atomic.Int32
+		for _, name := range []string{"a", "b"} {
+			p := s.start(name, nil)
+			go cluster.OpenShards(p.Node, "jobs", 2).Run(s.Context(), func(ctx context.Context, shard cluster.Shard) {
+				key := fmt.Sprint(shard.Index)
+				if _, ok := p.values.Get(key); starts.Add(1) > 2 && !ok {
+					stale.Add(1)
+				}
+				<-ctx.Done()
+				_ = p.values.Put(key, strings.Repeat("x", 100_000)) // too large for gossip
+			})
+		}
+		time.Sleep(5 * time.Second)
+		moveAndWait(s.members[0])
+		s.must(s.members[1].Drain(s.within(time.Minute)))
+		if starts.Load() != 3 || stale.Load() > 0 {
+			s.Errorf("%d of %d starts lack the state, want 0 of 3", stale.Load(), starts.Load())
+		}
+	})
 }
