@@ -126,3 +126,47 @@ func TestStartDoesNotWaitForReplicaInVain(t *testing.T) {
 		})
 	}
 }
+
+// A seed's host is lost, so the attempt to join it takes Config.TCPTimeout. No living
+// member has a complete replica of a map that the program does not open.
+func TestUnopenedMapDoesNotWaitForLostSeed(t *testing.T) {
+	t.Parallel()
+	runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
+		c.net.Partition([]string{"n1"})
+		before := c.new("a")
+		retired := OpenMap[price](before, "retired")
+		c.mustStart(before)
+		c.put(retired, "tea", 3)
+		c.put(OpenMap[price](c.nodes[0], "tenant"), "tea", 3)
+		time.Sleep(20 * time.Second)
+		before.Close()
+
+		n := c.new("a")
+		if took, err := c.startTime(n, c.net.Addr("n0"), c.net.Addr("n1")); err != nil || took > 3*time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+		for _, name := range []string{"retired", "tenant"} {
+			if p, _, err := OpenMap[price](n, name).Lookup("tea"); err != nil || p.Cents != 3 {
+				t.Errorf("%s has %v: %v", name, p, err)
+			}
+		}
+	})
+}
+
+// The survivor asks the starting node to keep a map that the lost member has listed.
+func TestKeptMapDoesNotWaitForLostMember(t *testing.T) {
+	t.Parallel()
+	runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
+		c.put(OpenMap[price](c.nodes[0], "tenant"), "tea", 3)
+		time.Sleep(5 * time.Second)
+		c.net.Partition([]string{"n1"})
+		time.Sleep(15 * time.Second)
+		n := c.new("new")
+		if took, err := c.startTime(n, c.net.Addr("n0"), c.net.Addr("n1")); err != nil || took > 3*time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+		c.eventually(time.Second, "the node keeps the map", func() bool {
+			return slices.ContainsFunc(n.Inspect(0), func(m SpaceInfo) bool { return m.Name == "tenant" && m.Len == 1 })
+		})
+	})
+}
