@@ -29,7 +29,7 @@ func (n *Node) restoreRecord(r *replica.Restorer) {
 	}
 	record.ID = cmp.Or(record.ID, n.store.Process)
 	n.serving.successions.restore(record)
-	n.disk.hasStarted = !record.Unstarted
+	n.disk.hasStarted, n.store.HasRun = !record.Unstarted, !record.Unstarted
 	n.store.SetAnnotation(record.encode())
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -21,6 +22,13 @@ func (c *testCluster) startReplica() *Node {
 	prices.Put("tea", price{3})
 	time.Sleep(15 * time.Second)
 	return old
+}
+
+// newWithPrices is like new, but opens the prices.
+func (c *testCluster) newWithPrices(name string) *Node {
+	n := c.new(name)
+	OpenMap[price](n, "prices")
+	return n
 }
 
 // cutOffReplica sets whether the hosts "old" and "new" reach only the others.
@@ -76,6 +84,135 @@ func TestRestartDoesNotEndWaitForReplica(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The only replica fails after the node has joined, and before the map has arrived.
+func TestStartWaitsForFailedReplica(t *testing.T) {
+	t.Parallel()
+	partition := func(c *testCluster) { c.net.Partition([]string{"old"}) }
+	for name, test := range map[string]struct {
+		fail, end func(*testCluster)
+		want      int
+	}{
+		"the partition heals": {partition, func(c *testCluster) { c.net.Heal() }, 1},
+		"it restarts from its Dir": {func(c *testCluster) { c.crash("old") }, func(c *testCluster) {
+			c.mustStart(c.newWithPrices("old"))
+		}, 1},
+		"it is removed": {partition, func(c *testCluster) { c.nodes[0].Memberlist().ForceRemove("old") }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
+				c.nodes = append(c.nodes, c.startReplica())
+				c.cutOffReplica(true)
+				var log nodetest.SafeBuffer
+				n := c.newWith("new", func(conf *memberlist.Config) { conf.LogOutput = &log })
+				prices, started := OpenMap[price](n, "prices"), make(chan error, 1)
+				go func() { started <- n.Start(t.Context()) }()
+				time.Sleep(time.Second)
+				test.fail(c)
+				c.cutOffReplica(false)
+				if time.Sleep(time.Minute); len(started) > 0 {
+					t.Fatalf("Start returns %v with %d prices", <-started, prices.Len())
+				}
+				wantCallsToName(t, n, prices, `"old"`)
+				if !strings.Contains(log.String(), "memberlist remove") {
+					t.Errorf("the log lacks the way out:\n%s", log.String())
+				}
+
+				test.end(c)
+				c.eventually(time.Minute, "Start returns", func() bool { return len(started) > 0 })
+				if err := <-started; err != nil || prices.Len() != test.want {
+					t.Errorf("Start returns %v with %d prices, want %d", err, prices.Len(), test.want)
+				}
+			})
+		})
+	}
+}
+
+// The members that remain have no maps, but still know who had.
+func TestStartWaitsForRestartOfReplica(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		end    func(*testCluster)
+		within time.Duration
+		want   int
+	}{
+		"it restarts":   {func(c *testCluster) { c.mustStart(c.newWithPrices("old")) }, 5 * time.Second, 1},
+		"it is removed": {func(c *testCluster) { c.nodes[0].Memberlist().ForceRemove("old") }, 5 * time.Second, 0},
+		"it stays away": {func(*testCluster) {}, time.Minute, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
+				c.nodes = append(c.nodes, c.startReplica())
+				c.crash("old")
+				time.Sleep(10 * time.Second)
+				n := c.new("new")
+				prices, started := OpenMap[price](n, "prices"), make(chan error, 1)
+				go func() { started <- n.Start(t.Context()) }()
+				time.Sleep(20 * time.Second)
+				if err := n.CheckReady(); !strings.Contains(fmt.Sprint(err), `"old"`) {
+					t.Fatalf("CheckReady returns %v with %d prices", err, prices.Len())
+				}
+				test.end(c)
+				c.eventually(test.within, "Start returns", func() bool { return len(started) > 0 })
+				if err := <-started; err != nil || prices.Len() != test.want {
+					t.Errorf("Start returns %v with %d prices, want %d", err, prices.Len(), test.want)
+				}
+			})
+		})
+	}
+}
+
+// The node is left alone in the middle of the transfer.
+func TestLoneStartWaitsForFailedReplica(t *testing.T) {
+	t.Parallel()
+	runWithDisk(t, 0, Options{}, func(t *testing.T, c *testCluster) {
+		old := c.newWithPrices("n0")
+		c.mustStart(old)
+		for i := range 2000 {
+			c.put(OpenMap[price](old, "prices"), fmt.Sprint(i), i)
+		}
+		time.Sleep(15 * time.Second)
+		c.net.Link("n0", "new").Set(memberlisttest.Conditions{Bandwidth: 5000})
+		time.AfterFunc(time.Second, func() { c.net.Partition([]string{"n0"}) })
+		if err := startWithin(c.newWithPrices("new"), time.Minute); !strings.Contains(fmt.Sprint(err), "memberlist remove") {
+			t.Errorf("Start returns %v", err)
+		}
+	})
+}
+
+// Each of these members may have the map, and fails while the node waits for it.
+func TestStartDoesNotWaitForFailedMemberInVain(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*testCluster){
+		"the node has run with its Dir": func(c *testCluster) {
+			c.startReplica()
+			c.add(c.newWithPrices("new")).Close()
+		},
+		"the member is starting": func(c *testCluster) {
+			old := c.newWithPrices("old")
+			old.opts.MinMembers, old.opts.BootstrapTimeout = 10, time.Hour
+			go old.Start(c.t.Context())
+		},
+		"the map is new to others with too many to list": func(c *testCluster) {
+			for _, n := range []*Node{c.nodes[0], c.start("old")} {
+				for i := range format.MaxListed + 1 {
+					OpenMap[price](n, fmt.Sprint("tenant", i))
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
+				prepare(c)
+				time.Sleep(5 * time.Second)
+				c.net.Partition([]string{"old"})
+				if err := startWithin(c.newWithPrices("new"), 30*time.Second); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
 }
 
 func TestStartDoesNotWaitForReplicaInVain(t *testing.T) {

@@ -28,8 +28,18 @@ func (n *Node) startWait() error {
 	return n.replicasWait()
 }
 
-// replicasWait returns the living members with maps for which Start waits in vain, or nil.
+// failedReplicas returns the failed members with maps for which Start waits.
+func (n *Node) failedReplicas() []string {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.store.FailedReplicas()
+}
+
+// replicasWait returns the members with maps for which Start waits in vain, or nil.
 func (n *Node) replicasWait() error {
+	if failed := n.failedReplicas(); len(failed) > 0 {
+		return fmt.Errorf("this node lacks maps, and does not start without them while their replicas are %s", n.adviseOnUnreachable(failed))
+	}
 	n.mu.Lock()
 	names := n.store.SilentReplicas()
 	n.mu.Unlock()

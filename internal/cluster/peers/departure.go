@@ -29,6 +29,8 @@ type Departure struct {
 	// IsAwaited is true until it is dismissed, removed or given up.
 	IsAwaited bool
 	Pending   Fate // what the directory does not show yet; Failed if nothing
+	// HasStarted is true if this process has seen it after the end of its start.
+	HasStarted bool
 }
 
 // MayRun reports whether the member counts as running on the other side of a
@@ -46,7 +48,7 @@ type Departures struct {
 
 // Add records that a peer is gone.
 func (s *Departures) Add(p *Peer, now time.Duration) {
-	s.ByName[p.Name] = &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited, IsAwaited: true}
+	s.ByName[p.Name] = &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited, IsAwaited: true, HasStarted: !p.Starting}
 }
 
 // Recall records a member with a data directory that was running or awaited when the
