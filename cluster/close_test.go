@@ -28,3 +28,21 @@ func TestEachCloseReportsLostWrite(t *testing.T) {
 		}
 	})
 }
+
+// The leave that ForceRemove causes looks like a move, but its caller knows better.
+func TestRemoverDoesNotWaitForListedMember(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		maps := openMaps(c.nodes)
+		time.Sleep(2 * time.Second)
+		c.net.Partition([]string{"n1"})
+		if err := c.nodes[0].Memberlist().ForceRemove("n1"); err != nil {
+			t.Fatal(err)
+		}
+		begun := time.Now()
+		c.put(maps[0], "tea", 250)
+		if err := c.nodes[0].Sync(t.Context()); err != nil || time.Since(begun) > time.Second {
+			t.Errorf("Sync returns %v after %v", err, time.Since(begun))
+		}
+	})
+}

@@ -28,7 +28,7 @@ func (n *Node) noteLeave(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.movers, name)
-	if a, ok := n.store.Announcement(name); ok && !a.Closing && name != n.conf.Name {
+	if a, ok := n.store.Announcement(name); ok && !a.Closing && name != n.conf.Name && !n.store.IsBeingRemoved(name) {
 		n.movers[name] = mover{a, time.Now().Add(n.moveTime())}
 		time.AfterFunc(n.moveTime(), func() { n.expireMover(name) })
 	}
@@ -36,19 +36,22 @@ func (n *Node) noteLeave(name string) {
 
 // expireMover forgets a mover, unless it has left again since.
 func (n *Node) expireMover(name string) {
+	if n.stopping.Err() != nil {
+		return
+	}
 	n.updateStore(func(*replica.Member, replica.Time) { // which wakes awaitAnyMover
 		if !time.Now().Before(n.movers[name].until) {
-			delete(n.movers, name)
-			n.updateRoster(name)
+			n.forgetMover(name)
 		}
 	})
 }
 
-// forgetMover records that the application has removed a member.
+// forgetMover ends the wait for a member that may be moving. n.mu is held.
 func (n *Node) forgetMover(name string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.movers, name)
+	if _, ok := n.movers[name]; ok {
+		delete(n.movers, name)
+		n.updateRoster(name)
+	}
 }
 
 // isRecentMover reports whether a member may be moving, or has just moved. n.mu is held.
