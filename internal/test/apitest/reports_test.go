@@ -136,8 +136,8 @@ func TestRefusedNamesDoNotFloodLog(t *testing.T) {
 		_, log := createLogged(b, "a", allowOnly("10.0.0.0/8"))
 		for _, host := range []string{"x", "y", "z"} {
 			b.Join(b.Create(b.LANConfig(host), func(c *Config) { c.Name = strings.Repeat(host, 200) }), "a")
+			synctest.Wait() // a merges the request after its response
 		}
-		synctest.Wait()
 		got, want := log.Matching(outsideOfCIDRs), strings.Repeat("x", 128)+"…"
 		if len(got) != 1 || Attr(got[0], "for") != want {
 			t.Errorf("want one warning that names %s, got %v", want, got)
