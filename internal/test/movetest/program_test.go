@@ -36,6 +36,7 @@ type site struct {
 	dir     string
 	all     []*process // the members, and then the visitor
 	members []*process
+	growing sync.Mutex // held to append to all, and to read it in a timer's move
 
 	plainRuns, quorumRuns [shardCount]atomic.Int32 // on how many members each shard runs
 }
@@ -78,7 +79,9 @@ func (s *site) start(name string, inStart func(*process)) *process {
 		opts.Dir, opts.Rejoin = filepath.Join(s.dir, name), true
 		s.members = append(s.members, p)
 	}
+	s.growing.Lock()
 	s.all = append(s.all, p)
+	s.growing.Unlock()
 	p.Node = cluster.New(s.config(p), opts)
 	s.Cleanup(func() { _ = p.Close() })
 	s.must(p.open(s.Context()))
@@ -147,7 +150,10 @@ func (p *process) deliver(msg []byte) {
 
 // move changes the address of a process, which ends its connections.
 func (s *site) move(p *process) {
-	for _, other := range s.all {
+	s.growing.Lock()
+	all := s.all
+	s.growing.Unlock()
+	for _, other := range all {
 		if other != p {
 			s.net.Break(p.name, other.name)
 		}
