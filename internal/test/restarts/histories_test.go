@@ -179,8 +179,9 @@ func (h *history) removeStopped() {
 	h.awaitStarts()
 	h.note("remove %v", down)
 	on := h.get(h.names[up[0]])
+	waits := on.call(h.nextNumber()) != nil // before the removal, which can end the wait at once
 	for _, name := range h.formerly {
-		if slices.Contains(down, name[:1]) && on.Memberlist().ForceRemove(name) == nil && on.call(h.nextNumber()) != nil {
+		if slices.Contains(down, name[:1]) && on.Memberlist().ForceRemove(name) == nil && waits {
 			h.giveUpWrites()
 		}
 	}
