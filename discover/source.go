@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/memberlist/memberlist/internal/core/join"
 	"github.com/memberlist/memberlist/internal/util/text"
@@ -17,8 +18,8 @@ import (
 
 // Source returns the addresses of possible members in the form that
 // memberlist.Join accepts: "[name/]host[:port]", or several of them with commas
-// between them. It is called repeatedly, by one goroutine at a time. Empty
-// strings are ignored.
+// between them. Each Run calls it repeatedly, from one goroutine at a time. Empty
+// strings are ignored. Several nodes can share the sources of this package.
 type Source func(ctx context.Context) ([]string, error)
 
 var errNoSource = errors.New("discover: the source is nil")
@@ -100,7 +101,9 @@ func Merge(sources ...Source) Source {
 			sources[i] = func(context.Context) ([]string, error) { return nil, errNoSource }
 		}
 	}
-	failed := make([]bool, len(sources)) // the latest call of each source; the texts of errors may contain changing port numbers
+	// Whether the latest call of each source has failed; the texts of errors may contain
+	// changing port numbers. Several nodes of a process may share the merged source.
+	failed := make([]atomic.Bool, len(sources))
 	return func(ctx context.Context) ([]string, error) {
 		found, errs := make([][]string, len(sources)), make([]error, len(sources))
 		var calls sync.WaitGroup
@@ -116,10 +119,9 @@ func Merge(sources ...Source) Source {
 			return nil, err // without addresses, the node would start a cluster
 		}
 		for i, err := range errs {
-			if err != nil && !failed[i] {
+			if hadFailed := failed[i].Swap(err != nil); err != nil && !hadFailed {
 				slog.WarnContext(ctx, "memberlist: one of several sources of addresses has failed", "source", i+1, "error", err)
 			}
-			failed[i] = err != nil
 			join.ReportGap(ctx, err)
 		}
 		slices.Sort(addrs)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -142,6 +143,26 @@ func TestMergeLogsEachErrorOnce(t *testing.T) {
 	}
 	if got := log.String(); strings.Count(got, "\n") != 2 || strings.Count(got, "error=EOF") != 2 || !strings.Contains(got, "source=2") {
 		t.Errorf("the log is %s", got)
+	}
+}
+
+// Only the race detector notices the fault reliably.
+func TestNodesCanShareMergedSource(t *testing.T) {
+	var log bytes.Buffer
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	source := Merge(Static("a"), func(context.Context) ([]string, error) { return nil, io.EOF })
+	var nodes sync.WaitGroup
+	for range 32 {
+		nodes.Go(func() {
+			if got, err := source(t.Context()); err != nil || !slices.Equal(got, []string{"a"}) {
+				t.Errorf("got %q and %v, want a", got, err)
+			}
+		})
+	}
+	nodes.Wait()
+	if got := log.String(); strings.Count(got, "\n") != 1 {
+		t.Errorf("the log is %s, want one warning", got)
 	}
 }
 
