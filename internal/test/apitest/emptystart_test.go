@@ -294,6 +294,30 @@ func TestNodeStartsAloneIfSeedsHaveAnswered(t *testing.T) {
 	}
 }
 
+// DNS caches for 30 seconds that a name does not exist.
+func TestVisitorDoesNotEndWaitForDNS(t *testing.T) {
+	for name, outdated := range map[string]discover.Source{"host name": discover.Static("old.test"), "SRV records": missingRecords} {
+		t.Run(name, func(t *testing.T) {
+			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+				old := start(b, "old", discover.Static())
+				b.wantStart(old, time.Minute)
+				old.put()
+				seeds, _, expire := sourceObstacle(outdated, "")(b)
+				k := start(b, "a", seeds)
+				time.AfterFunc(30*time.Second, expire)
+				time.Sleep(2 * time.Second)
+				b.Join(b.Create(b.LANConfig("visitor")), "a")
+				if readyWithin(k.list, 25*time.Second) == nil {
+					b.t.Fatal("the node is ready before it has found its cluster")
+				}
+				if b.wantStart(k, 35*time.Second); !k.has() {
+					b.t.Error("the node has started without the value")
+				}
+			})
+		})
+	}
+}
+
 func TestPairStartsAtOnceBesideStoppedSeed(t *testing.T) {
 	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
 		seeds := b.seeds("a", "b", "stopped")
