@@ -29,20 +29,23 @@ func TestEachCloseReportsLostWrite(t *testing.T) {
 	})
 }
 
-// The leave that ForceRemove causes looks like a move, but its caller knows better.
+// The leave that ForceRemove causes looks like a move, but its caller knows better. The
+// node may learn of the leave or of the removal first, so the test is repeated.
 func TestRemoverDoesNotWaitForListedMember(t *testing.T) {
 	t.Parallel()
-	run(t, 2, func(t *testing.T, c *testCluster) {
-		maps := openMaps(c.nodes)
-		time.Sleep(2 * time.Second)
-		c.net.Partition([]string{"n1"})
-		if err := c.nodes[0].Memberlist().ForceRemove("n1"); err != nil {
-			t.Fatal(err)
-		}
-		begun := time.Now()
-		c.put(maps[0], "tea", 250)
-		if err := c.nodes[0].Sync(t.Context()); err != nil || time.Since(begun) > time.Second {
-			t.Errorf("Sync returns %v after %v", err, time.Since(begun))
-		}
-	})
+	for range 15 {
+		run(t, 2, func(t *testing.T, c *testCluster) {
+			maps := openMaps(c.nodes)
+			time.Sleep(2 * time.Second)
+			c.net.Partition([]string{"n1"})
+			if err := c.nodes[0].Memberlist().ForceRemove("n1"); err != nil {
+				t.Fatal(err)
+			}
+			begun := time.Now()
+			c.put(maps[0], "tea", 250)
+			if err := c.nodes[0].Sync(t.Context()); err != nil || time.Since(begun) > time.Second {
+				t.Errorf("Sync returns %v after %v", err, time.Since(begun))
+			}
+		})
+	}
 }

@@ -78,6 +78,17 @@ func (n *Node) mayMoveWithShards(name string) bool {
 	return false
 }
 
+// isReplicaMoving reports whether a member that can have maps may be moving, and is not
+// back yet. n.mu is held.
+func (n *Node) isReplicaMoving() bool {
+	for name, m := range n.recentMovers {
+		if _, isBack := n.store.Peer(name); !isBack && !m.Visitor {
+			return true
+		}
+	}
+	return false
+}
+
 // recentMovers yields the members for which isRecentMover is true. n.mu is held.
 func (n *Node) recentMovers(yield func(string, mover) bool) {
 	for name, m := range n.movers {

@@ -21,7 +21,7 @@ var nextKey = bytes.Repeat([]byte{2}, 32)
 
 // atEachMoment runs f for several times from a move until a call. The move is within
 // the call if that time is negative.
-func atEachMoment(t *testing.T, f func(s *site, moveAndWait func(*process))) {
+func atEachMoment(t *testing.T, f func(s *site, moveAndWait func(...*process))) {
 	for _, ms := range []time.Duration{-5, -3, -1, 0, 10, 200, 390, 450} {
 		delay := ms * time.Millisecond
 		t.Run(delay.String(), func(t *testing.T) {
@@ -29,9 +29,11 @@ func atEachMoment(t *testing.T, f func(s *site, moveAndWait func(*process))) {
 			synctest.Test(t, func(t *testing.T) {
 				t.Cleanup(func() { time.Sleep(settleTime) }) // for dials of the lost address
 				s := newSite(t)
-				f(s, func(p *process) {
+				f(s, func(movers ...*process) {
 					time.Sleep(5 * time.Second)
-					time.AfterFunc(-delay, func() { s.move(p) })
+					for _, p := range movers {
+						time.AfterFunc(-delay, func() { s.move(p) })
+					}
 					time.Sleep(delay)
 				})
 			})
@@ -69,7 +71,7 @@ func (s *site) wantOnlyNextKey() {
 func TestRotateKeyReachesMemberThatMoves(t *testing.T) {
 	for _, mover := range []string{"c", "visitor"} {
 		t.Run(mover, func(t *testing.T) {
-			atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+			atEachMoment(t, func(s *site, moveAndWait func(...*process)) {
 				a, _ := s.start("a", nil), s.start("b", nil)
 				moveAndWait(s.start(mover, nil))
 				s.rotate(a)
@@ -81,7 +83,7 @@ func TestRotateKeyReachesMemberThatMoves(t *testing.T) {
 
 // The command memberlist joins, and rotates the key at once. It has not seen the leave.
 func TestNewVisitorRotatesKeyOfMemberThatMoves(t *testing.T) {
-	atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+	atEachMoment(t, func(s *site, moveAndWait func(...*process)) {
 		s.start("a", nil)
 		moveAndWait(s.start("b", nil))
 		s.rotate(s.start("visitor", nil))
@@ -97,7 +99,7 @@ func TestWriteOutlivesMoveOfOnlyReplica(t *testing.T) {
 	} {
 		for _, name := range []string{"values", "late"} {
 			t.Run(fmt.Sprint(call, "/", name), func(t *testing.T) {
-				atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+				atEachMoment(t, func(s *site, moveAndWait func(...*process)) {
 					a, b := s.start("a", nil), s.start("b", nil)
 					values := cluster.OpenMap[string](b.Node, name)
 					_, err := values.Wait(s.within(time.Minute))
@@ -113,6 +115,21 @@ func TestWriteOutlivesMoveOfOnlyReplica(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A synced write is on two members, and both seem to have left.
+func TestLateMapIsLoadedFromReplicasThatMove(t *testing.T) {
+	atEachMoment(t, func(s *site, moveAndWait func(...*process)) {
+		open := func(p *process) { cluster.OpenMap[string](p.Node, "late") }
+		a, b, c := s.start("a", nil), s.start("b", open), s.start("c", open)
+		s.must(cluster.OpenMap[string](c.Node, "late").Put("key", "value"))
+		s.must(c.Sync(s.within(time.Minute)))
+		moveAndWait(b, c)
+		begun := time.Now()
+		if _, ok, err := cluster.OpenMap[string](a.Node, "late").Lookup("key"); !ok || err != nil {
+			s.Errorf("after %v, the key is found: %v, and the error is %v", time.Since(begun), ok, err)
+		}
+	})
 }
 
 // The others must not take the shards of a member that moves. After a leave without
@@ -146,7 +163,7 @@ func TestShardsRunOnceDuringMove(t *testing.T) {
 
 // The next owner keeps its claim to a shard while it moves, but receives nothing.
 func TestStateFollowsShardToMemberThatMoves(t *testing.T) {
-	atEachMoment(t, func(s *site, moveAndWait func(*process)) {
+	atEachMoment(t, func(s *site, moveAndWait func(...*process)) {
 		var starts, stale atomic.Int32
 		for _, name := range []string{"a", "b"} {
 			p := s.start(name, nil)
