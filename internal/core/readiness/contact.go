@@ -46,6 +46,7 @@ type attempts struct {
 	hasEnded     bool
 	lookups      int  // number of those that are resolving their seeds
 	isDoubtful   bool // the latest one may have missed seeds because of DNS
+	hasTimedOut  bool // see Machine.TimeOut
 }
 
 // inDoubt reports whether DNS may yet lead to a cluster.
@@ -93,6 +94,10 @@ func (m *Machine) SourceFailed(isDoubtful bool) {
 	a := &m.attempts
 	a.awaitedUntil, a.isDoubtful = time.Time{}, a.isDoubtful || isDoubtful
 }
+
+// TimeOut records that the program has looked for members for as long as it wants to:
+// see Verdict.TimedOut. A node that has members then waits for DNS no longer.
+func (m *Machine) TimeOut() { m.attempts.hasTimedOut = true }
 
 // Reached records that a member has pinged this node.
 func (m *Machine) Reached() { m.reached = true }

@@ -318,6 +318,25 @@ func TestVisitorDoesNotEndWaitForDNS(t *testing.T) {
 	}
 }
 
+func TestVisitorDoesNotCancelBootstrapTimeout(t *testing.T) {
+	for _, visitAt := range []time.Duration{time.Second, 5 * time.Second} {
+		inBootstrap(t, func(b *bootstrap) {
+			node := cluster.New(b.LANConfig("a"), cluster.Options{Seeds: missingRecords, BootstrapTimeout: 3 * time.Second})
+			defer node.Close()
+			cluster.OpenMap[bool](node, "values")
+			go node.Start(b.t.Context())
+			time.Sleep(visitAt)
+			visitor := cluster.New(b.LANConfig("visitor"), cluster.Options{Seeds: b.seeds("a"), Visitor: true})
+			defer visitor.Close()
+			go visitor.Start(b.t.Context())
+			time.Sleep(3 * time.Second)
+			if err := node.CheckReady(); err != nil {
+				b.t.Errorf("3 seconds after a visit at %v, the node is not ready: %v", visitAt, err)
+			}
+		})
+	}
+}
+
 func TestPairStartsAtOnceBesideStoppedSeed(t *testing.T) {
 	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
 		seeds := b.seeds("a", "b", "stopped")
