@@ -21,7 +21,7 @@ func (d *outboxDelegate) GetBroadcasts(overhead, limit int) [][]byte {
 
 // MergeRemoteState keeps a new member from forwarding the state that it loads.
 func (d *outboxDelegate) MergeRemoteState(state []byte, join bool) {
-	if d.sender.node.CheckReady() == nil {
+	if verdict, _ := d.sender.node.verdict(); verdict.Ready() || verdict.MergesNews {
 		d.Delegate.MergeRemoteState(state, join)
 		return
 	}

@@ -24,7 +24,7 @@ import (
 // bundle with that write has arrived, even after a short outage.
 const relayTime = 3 * time.Second
 
-// stateLoad follows the loads: the calls of MergeRemoteState before the node is ready.
+// stateLoad follows the loads: the calls of MergeRemoteState with what the members have.
 type stateLoad struct {
 	mark      task.Mark   // of their goroutines
 	ignoredAt task.Latest // when one last called Forward

@@ -91,3 +91,14 @@ func (m *Machine) EndTransfer(t *Transfer, merged bool) {
 	m.missedState = m.missedState || !merged && t.counts
 	m.transfers = slices.DeleteFunc(m.transfers, func(other *Transfer) bool { return other == t })
 }
+
+// Denied records that the node has answered a question with Lacks. The other node may
+// found a cluster because of that.
+func (m *Machine) Denied() { m.hasDenied = true }
+
+// mergesNews reports whether the members may lack a state that the node merges now. That
+// happens if they have just founded a cluster with it, and an older node joins it.
+func (m *Machine) mergesNews() bool {
+	isLoading := slices.ContainsFunc(m.transfers, func(t *Transfer) bool { return t.isAwaited && t.phase >= arriving })
+	return !m.founded.IsZero() || m.hasDenied && !isLoading
+}

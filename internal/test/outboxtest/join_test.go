@@ -70,3 +70,27 @@ func TestStateOfAnySeedIsNotForwarded(t *testing.T) {
 		})
 	}
 }
+
+// Two restarted members found a cluster, and an old one joins one of them just then. That
+// state is no load of what the other has already.
+func TestFoundersShareStateOfLateHolder(t *testing.T) {
+	for _, host := range []string{"m01", "m02"} {
+		for delay := time.Duration(0); delay < 150*time.Millisecond; delay += 10 * time.Millisecond {
+			play(t, func(c *cluster) {
+				c.grow(1)
+				holder := c.stores[0]
+				holder.load(3, small)
+				first, second := c.create(1), c.create(2)
+				_, _ = first.node.Join([]string{c.Addr("m01")})
+				time.Sleep(20 * time.Millisecond)
+				c.join(second, "m01")
+				time.Sleep(delay)
+				c.join(holder, host)
+				time.Sleep(aboutASecond)
+				if first.len() != 3 || second.len() != 3 {
+					t.Errorf("after a join with %s at %v, the founders have %d and %d of 3 entries", host, delay, first.len(), second.len())
+				}
+			})
+		}
+	}
+}
