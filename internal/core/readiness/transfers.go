@@ -97,8 +97,8 @@ func (m *Machine) EndTransfer(t *Transfer, merged bool) {
 func (m *Machine) Denied() { m.hasDenied = true }
 
 // mergesNews reports whether the members may lack a state that the node merges now. That
-// happens if they have just founded a cluster with it, and an older node joins it.
+// happens if they have just founded a cluster with it, and a holder joins it.
 func (m *Machine) mergesNews() bool {
-	isLoading := slices.ContainsFunc(m.transfers, func(t *Transfer) bool { return t.isAwaited && t.phase >= arriving })
-	return !m.founded.IsZero() || m.hasDenied && !isLoading
+	isJoinedByHolder := slices.ContainsFunc(m.transfers, func(t *Transfer) bool { return t.counts && !t.isAwaited })
+	return isJoinedByHolder && (m.hasDenied || !m.founded.IsZero())
 }

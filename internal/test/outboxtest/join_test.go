@@ -71,6 +71,25 @@ func TestStateOfAnySeedIsNotForwarded(t *testing.T) {
 	}
 }
 
+// A new member has data on its disk, and joins two that have just founded a cluster. It
+// gives each of them its state, so forwarding that would only fill their Outboxes.
+func TestFoundersDoNotForwardStateOfNewMember(t *testing.T) {
+	play(t, func(c *cluster) {
+		first, second, late := c.create(0), c.create(1), c.create(2)
+		late.load(100, 800)
+		c.join(first, "m00")
+		c.join(second, "m00")
+		time.Sleep(40 * time.Millisecond)
+		c.join(late, "m00", "m01")
+		time.Sleep(time.Millisecond)
+		for _, s := range []*store{first, second} {
+			if stored, queued := s.len(), s.node.Stats().Queued["outbox"]; stored != 100 || queued > 0 {
+				t.Errorf("%s has %d entries, and forwards %d", s.name, stored, queued)
+			}
+		}
+	})
+}
+
 // Two restarted members found a cluster, and an old one joins one of them just then. That
 // state is no load of what the other has already.
 func TestFoundersShareStateOfLateHolder(t *testing.T) {
@@ -81,7 +100,7 @@ func TestFoundersShareStateOfLateHolder(t *testing.T) {
 				holder := c.stores[0]
 				holder.load(3, small)
 				first, second := c.create(1), c.create(2)
-				_, _ = first.node.Join([]string{c.Addr("m01")})
+				c.join(first, "m01")
 				time.Sleep(20 * time.Millisecond)
 				c.join(second, "m01")
 				time.Sleep(delay)
