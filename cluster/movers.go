@@ -78,15 +78,14 @@ func (n *Node) mayMoveWithShards(name string) bool {
 	return false
 }
 
-// isReplicaMoving reports whether a member that can have maps may be moving, and is not
-// back yet. n.mu is held.
-func (n *Node) isReplicaMoving() bool {
+// movingReplicas yields the members that can have maps, may be moving, and are not back
+// yet. n.mu is held.
+func (n *Node) movingReplicas(yield func(string) bool) {
 	for name, m := range n.recentMovers {
-		if _, isBack := n.store.Peer(name); !isBack && !m.Visitor {
-			return true
+		if _, isBack := n.store.Peer(name); !isBack && !m.Visitor && !yield(name) {
+			return
 		}
 	}
-	return false
 }
 
 // recentMovers yields the members for which isRecentMover is true. n.mu is held.

@@ -35,6 +35,7 @@ type load struct {
 	hasCopy   bool              // it has had the entries of a complete copy, or of its own data directory
 	differing map[string]answer // by member: those with other entries, until it has them
 	missing   []string          // see MissingHolders
+	leavers   []string          // the members that have left after it had their entries
 
 	askAt time.Duration // when it asks again
 	pause time.Duration // before that
@@ -166,6 +167,27 @@ func (l *load) noteDiffering(d format.Digest, route format.Route) {
 		l.differing = make(map[string]answer)
 	}
 	l.differing[route.To] = answer{d, route}
+}
+
+// noteLeave records that a member has left or failed.
+func (l *load) noteLeave(name string, wasHeard bool) {
+	delete(l.differing, name)
+	if wasHeard {
+		l.leavers = append(l.leavers, name)
+	}
+}
+
+// awaitsMover reports whether a load lacks the answer of a member that may be moving.
+func (m *Member) awaitsMover(sp *Space) bool {
+	if !sp.IsLoading() || m.Movers == nil {
+		return false
+	}
+	for name := range m.Movers {
+		if !slices.Contains(sp.load.leavers, name) {
+			return true
+		}
+	}
+	return false
 }
 
 // finishLoadFrom is called when a load has all entries of a member. From the first

@@ -132,6 +132,27 @@ func TestLateMapIsLoadedFromReplicasThatMove(t *testing.T) {
 	})
 }
 
+// Each leave without Close looks like a move, but the later members have answered before.
+func TestLateMapWaitsForOneOfSeveralLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		a := s.start("a", nil)
+		for _, name := range []string{"b", "c", "d"} {
+			s.start(name, nil)
+		}
+		time.Sleep(5 * time.Second)
+		for i, p := range s.members[1:] {
+			time.AfterFunc(time.Duration(2*i)*time.Second, func() { _ = p.Memberlist().Leave(time.Second) })
+		}
+		time.Sleep(500 * time.Millisecond)
+		begun := time.Now()
+		if err := cluster.OpenMap[string](a.Node, "late").Put("key", "value"); err != nil || time.Since(begun) > 3*time.Second {
+			t.Errorf("Put returns %v after %v", err, time.Since(begun))
+		}
+		time.Sleep(settleTime)
+	})
+}
+
 // The others must not take the shards of a member that moves. After a leave without
 // Close, which looks the same, they take them a few seconds later.
 func TestShardsRunOnceDuringMove(t *testing.T) {
