@@ -861,9 +861,13 @@ func TestCutOffNodeFollowsSeed(t *testing.T) {
 				if _, err := m.Join([]string{network.Addr("a")}); err != nil {
 					t.Fatal(err)
 				}
+				synctest.Wait() // the seed merges after it has answered
 				return m
 			}
 			a, b, m := start("a", "a"), start("b", "b"), start("m", "m")
+			if got := Names(m); got != "a b m" {
+				t.Fatalf("before the partition, m lists %q", got)
+			}
 			network.Partition([]string{"m"})
 			a.Shutdown()
 			b.Shutdown()
