@@ -30,12 +30,6 @@ func (ts transfers) isRequestedFrom(addr netip.AddrPort) bool {
 	return slices.ContainsFunc(ts, func(t *Transfer) bool { return t.phase == requested && t.with == addr })
 }
 
-// onlyRetries reports whether requests are open, and all went to nodes that have left an
-// earlier one unanswered. Those nodes probably hang again.
-func (ts transfers) onlyRetries() bool {
-	return ts.has(requested) && !slices.ContainsFunc(ts, func(t *Transfer) bool { return t.phase == requested && !t.isRetry })
-}
-
 // isReceiving reports whether a state is being read or merged.
 func (ts transfers) isReceiving() bool { return ts.has(arriving) || ts.has(merging) }
 
@@ -47,7 +41,6 @@ type Transfer struct {
 	phase     phase
 	with      netip.AddrPort // the address that has accepted the stream
 	isAwaited bool           // the node expects the state from it: see BeginTransfer
-	isRetry   bool           // that address has left an earlier request unanswered
 	counts    bool           // it is a join with a holder
 }
 
@@ -69,8 +62,7 @@ func (m *Machine) BeginTransfer(isOwnJoin bool) *Transfer {
 // Connected records that the other node has accepted the stream.
 func (m *Machine) Connected(t *Transfer, with netip.AddrPort) {
 	if t.isAwaited {
-		p := m.survey.byAddr[with]
-		t.phase, t.with, t.isRetry = requested, with, p != nil && p.hasHung
+		t.phase, t.with = requested, with
 	}
 }
 
@@ -98,9 +90,18 @@ func (m *Machine) EndTransfer(t *Transfer, merged bool) {
 	m.hasState = m.hasState || merged && t.counts
 	m.missedState = m.missedState || !merged && t.counts
 	if t.phase == requested && m.lacksState() {
-		m.survey.peer(Peer{Addr: t.with}).hasHung = true
+		m.survey.peer(Peer{Addr: t.with}).hangs = true
 	}
 	m.transfers = slices.DeleteFunc(m.transfers, func(other *Transfer) bool { return other == t })
+}
+
+// onlyRetries reports whether requests are open, and all went to nodes that seem to hang.
+func (m *Machine) onlyRetries() bool {
+	mayBeAnswered := func(t *Transfer) bool {
+		p := m.survey.byAddr[t.with]
+		return t.phase == requested && (p == nil || !p.hangs)
+	}
+	return m.transfers.has(requested) && !slices.ContainsFunc(m.transfers, mayBeAnswered)
 }
 
 // Denied records that the node has answered a question with Lacks. The other node may
