@@ -96,12 +96,13 @@ func (m *Machine) EndTransfer(t *Transfer, merged bool) {
 }
 
 // onlyRetries reports whether requests are open, and all went to nodes that seem to hang.
+// A strict node relies on no such guess.
 func (m *Machine) onlyRetries() bool {
 	mayBeAnswered := func(t *Transfer) bool {
 		p := m.survey.byAddr[t.with]
 		return t.phase == requested && (p == nil || !p.hangs)
 	}
-	return m.transfers.has(requested) && !slices.ContainsFunc(m.transfers, mayBeAnswered)
+	return !m.isStrict && m.transfers.has(requested) && !slices.ContainsFunc(m.transfers, mayBeAnswered)
 }
 
 // Denied records that the node has answered a question with Lacks. The other node may
