@@ -47,7 +47,7 @@ type lateHistory struct {
 type lateProcess struct {
 	has    knowledge
 	own    []*change
-	loaded map[string]bool // by tenant
+	opened map[string]bool // by tenant
 }
 
 func newLateHistory(s *site, seed uint64) *lateHistory {
@@ -90,7 +90,7 @@ func (h *lateHistory) addHost() (name string) {
 func (h *lateHistory) process(name string) *lateProcess {
 	node := h.nodes[name]
 	if h.processes[node] == nil {
-		h.processes[node] = &lateProcess{has: knowledge{}, loaded: make(map[string]bool)}
+		h.processes[node] = &lateProcess{has: knowledge{}, opened: make(map[string]bool)}
 	}
 	return h.processes[node]
 }
@@ -159,6 +159,7 @@ func (h *lateHistory) read(name, tenant, key string) (value string, ok bool) {
 	value, _, err := cluster.OpenMap[string](h.nodes[name], tenant).Lookup(key)
 	h.logf("%s: Lookup(%s/%s) returns %.5q, %v", name, tenant, key, value, err)
 	if errors.Is(err, cluster.ErrNotLoaded) && h.mayLackHolders() {
+		h.expectConfirmed(name, tenant)
 		return "", false
 	}
 	h.check(name, err)
@@ -174,15 +175,23 @@ func (h *lateHistory) mayLackHolders() bool {
 // observe checks a value that a call has seen in a loaded map.
 func (h *lateHistory) observe(name, tenant, key, value string) {
 	p := h.process(name)
-	if !p.loaded[tenant] {
-		p.loaded[tenant] = true
-		for c := range h.confirmed {
-			if strings.HasPrefix(c.key, tenant+"/") {
-				p.has.add(c, time.Now())
-			}
-		}
+	if !p.opened[tenant] {
+		h.expectConfirmed(name, tenant)
 	}
 	h.check(name, h.model.observe(tenant+"/"+key, value, p.has))
+}
+
+// expectConfirmed demands the changes that are confirmed so far from each later value
+// of a map. It is called at the first call on the map, and at each ErrNotLoaded. The
+// load then goes on without a call, and may end long before the next one.
+func (h *lateHistory) expectConfirmed(name, tenant string) {
+	p := h.process(name)
+	p.opened[tenant] = true
+	for c := range h.confirmed {
+		if strings.HasPrefix(c.key, tenant+"/") {
+			p.has.add(c, time.Now())
+		}
+	}
 }
 
 // request reads or changes a key, and usually calls Sync after a change.
@@ -210,6 +219,7 @@ func (h *lateHistory) request(name, tenant, key string) {
 	}
 	h.logf("%s: %v changes %s from %.5q to %.5q: %v", name, c, c.key, shown, c.value, err)
 	if errors.Is(err, cluster.ErrNotLoaded) && h.mayLackHolders() {
+		h.expectConfirmed(name, tenant)
 		return
 	}
 	h.check(name, err)
