@@ -2,6 +2,7 @@ package twoversions
 
 import (
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,11 +14,22 @@ import (
 // that one, it waits ten seconds for each member that shares no data.
 func TestRolledBackMemberStartsQuickly(t *testing.T) {
 	for _, hasPlainMember := range []bool{false, true} {
-		before, after := timeOfRestart(t, earlier, hasPlainMember), timeOfRestart(t, current, hasPlainMember)
+		before, after := medianTimeOfRestart(t, earlier, hasPlainMember), medianTimeOfRestart(t, current, hasPlainMember)
 		if after > before+100*time.Millisecond {
 			t.Errorf("plain member %v: Start takes %v among current members, and %v among those of the release", hasPlainMember, after, before)
 		}
 	}
+}
+
+// medianTimeOfRestart returns the median of five restarts. Among members of either
+// version, about one start in a thousand repeats a request for the maps after 250 ms.
+func medianTimeOfRestart(t *testing.T, others version, hasPlainMember bool) time.Duration {
+	var times []time.Duration
+	for range 5 {
+		times = append(times, timeOfRestart(t, others, hasPlainMember))
+	}
+	slices.Sort(times)
+	return times[len(times)/2]
 }
 
 // timeOfRestart returns how long a member of the release takes to start in place
