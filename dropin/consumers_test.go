@@ -41,7 +41,7 @@ var consumers = []consumer{
 		defaultPackages: []string{"./cmd/serf/command", "./serf"},
 	},
 	{
-		module: "github.com/prometheus/alertmanager", version: "v0.34.2",
+		module: "github.com/prometheus/alertmanager", version: "v0.35.1",
 		allPackages: []string{"./cluster/..."}, defaultTests: ".", defaultPackages: []string{"./cluster/..."},
 	},
 	{ // dskit needs a fork of hashicorp/memberlist. This fork is its reference.

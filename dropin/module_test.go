@@ -114,7 +114,7 @@ func absolute(t *testing.T, path string) string {
 func newModule(t *testing.T, ours bool, require string) moduleCopy {
 	t.Helper()
 	m := moduleCopy{dir: t.TempDir(), ours: ours}
-	m.write(t, "go.mod", "module program\n\ngo 1.26.0\n\nrequire "+require+"\n")
+	m.write(t, "go.mod", "module program\n\ngo 1.27.0\n\nrequire "+require+"\n")
 	if ours {
 		m.mustRun(t, "go", append([]string{"mod", "edit"}, replaceFlags(t)...)...)
 	}

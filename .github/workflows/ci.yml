@@ -47,7 +47,7 @@ jobs:
     timeout-minutes: 120
     container:
       # .ci/run installs packages of Debian. This is the oldest Go that go.mod accepts.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # Tests create namespaces, mounts and TUN devices.
       options: --init --privileged
     steps:
@@ -95,7 +95,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: stable
-      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
         working-directory: ${{ matrix.module }}
 
   # These packages depend on behavior of the runtime that a Go release may change, such as the format of goroutine dumps.
