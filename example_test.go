@@ -200,7 +200,7 @@ func ExampleNodeSelectionDelegate() {
 
 	var nodes []*memberlist.NodeState
 	for _, name := range []string{"a1", "b1", "a2", "b2", "a3", "b3"} {
-		nodes = append(nodes, &memberlist.NodeState{Node: memberlist.Node{Name: name, Meta: []byte("zone-" + name[:1])}})
+		nodes = append(nodes, &memberlist.NodeState{Name: name, Meta: []byte("zone-" + name[:1])})
 	}
 	selected, preferred := conf.NodeSelection.SelectNodes(nodes)
 	fmt.Println(selected, preferred.Name < "b3") // the bridges of the other zone are b1 and b2

@@ -100,8 +100,7 @@ func TestNoPingResponseIsATimeout(t *testing.T) {
 		if err == nil || err.Error() != "No response from node b" {
 			t.Fatalf("got %v", err)
 		}
-		var timeout net.Error
-		if errors.As(err, &timeout) {
+		if _, ok := errors.AsType[net.Error](err); ok {
 			t.Error("NoPingResponseError must not be a net.Error, as in hashicorp/memberlist")
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) || !err.(interface{ Timeout() bool }).Timeout() {

@@ -241,8 +241,7 @@ func (h *history) wait(d time.Duration) {
 	if len(h.running()) == 0 {
 		h.costs.stopped += d
 	}
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // observe checks what all members show.

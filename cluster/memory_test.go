@@ -96,8 +96,7 @@ func (m *memoryTest) must(err error) {
 func (m *memoryTest) measure(d time.Duration) {
 	synctest.Wait()
 	m.peak = max(m.peak, heapSize())
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	m.peak = max(m.peak, heapSize())
 }
 

@@ -123,8 +123,7 @@ func ExampleShards_Do() {
 		err := carts.Do(r.Context(), r.FormValue("cart"), func(_ context.Context, shard cluster.Shard) {
 			io.WriteString(w, strconv.FormatInt(visits[shard.Index].Add(1), 10))
 		})
-		var other *cluster.NotOwnerError
-		if errors.As(err, &other) {
+		if other, ok := errors.AsType[*cluster.NotOwnerError](err); ok {
 			owner := net.JoinHostPort(other.Owner.Addr.Addr().String(), other.Owner.Tags["http-port"])
 			http.Redirect(w, r, "http://"+owner+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 		} else if err != nil {

@@ -44,8 +44,7 @@ func TestRequestAfterStallNeedsLease(t *testing.T) {
 			return epoch
 		}
 		before := epoch()
-		time.Sleep(time.Minute + 300*time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(time.Minute + 300*time.Millisecond)
 		stalled.Store(int64(time.Minute))
 		if after := epoch(); after <= before {
 			t.Errorf("the request runs with the epoch %d from before the stall", after)

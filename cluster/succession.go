@@ -76,7 +76,7 @@ func (s *successions) init(n *Node) {
 func (s *successions) setLocked(name string) *shardSet {
 	if s.sets[name] == nil {
 		s.sets[name] = &shardSet{
-			State: succession.State{Self: s.self}, name: name, consulted: make(map[string]visit), final: make(map[uint64]bool),
+			Self: s.self, name: name, consulted: make(map[string]visit), final: make(map[uint64]bool),
 		}
 	}
 	return s.sets[name]

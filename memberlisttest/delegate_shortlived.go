@@ -224,6 +224,5 @@ func (s *stage) failUnproven(e *evidence, r route) {
 
 // sleep lets time pass without delivering messages.
 func sleep(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }

@@ -119,8 +119,7 @@ func TestSameMetricsAsStatus(t *testing.T) {
 		if _, err := b.Join([]string{a.LocalNode().Address()}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		got, want := lines(scrape(t, a)), lines(statusMetrics(a))
 		if !slices.Equal(got, want) {
 			t.Errorf("promcollector exports\n%s\npackage status\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

@@ -84,7 +84,7 @@ func newMember(row *memberlist.MemberStatus, node *cluster.Node) member {
 	m := member{
 		Name: n.Name, Addr: n.Address(), State: n.State.String(), Since: row.Since, Meta: text.Meta(n.Meta),
 		RTT: row.RTT.Microseconds(), Distance: row.Distance.Microseconds(),
-		Cause: row.Cause, Code: row.CauseCode, labels: labels{Zone: row.Zone},
+		Cause: row.Cause, Code: row.CauseCode, Zone: row.Zone,
 		mayFail: n.State != memberlist.StateLeft && (n.State != memberlist.StateAlive || time.Since(row.Since) < unstable),
 	}
 	if m.Meta != string(n.Meta) {

@@ -99,8 +99,7 @@ func newCredentials(conf *Config, log *logging.Limiter) (*credentials, error) {
 // other authorities.
 func (c *credentials) checkOwn(own *tls.Certificate, roots *x509.CertPool) error {
 	err := certs.CheckOwn(own, roots, c.now())
-	var unknown x509.UnknownAuthorityError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		c.log.Warn("own authority", "this node does not trust the authority of its own certificate: do the others?", logging.Error(err))
 		return nil
 	}

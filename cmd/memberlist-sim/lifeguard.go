@@ -31,7 +31,7 @@ func parseVariants(text string) (list []variant, err error) {
 	if text == "all" {
 		return allVariants, nil
 	}
-	for _, name := range strings.Split(text, ",") {
+	for name := range strings.SplitSeq(text, ",") {
 		named := func(v variant) bool { return v.name == strings.TrimSpace(name) }
 		at := slices.IndexFunc(allVariants, named)
 		switch {

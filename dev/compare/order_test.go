@@ -153,8 +153,8 @@ func normalize(events []string) (kept []string) {
 		}
 		kept = append(kept, event)
 	}
-	for i := len(kept) - 1; i >= 0; i-- {
-		if slices.Contains(kept[i+1:], kept[i]) {
+	for i, k := range slices.Backward(kept) {
+		if slices.Contains(kept[i+1:], k) {
 			kept = slices.Delete(kept, i, i+1)
 		}
 	}

@@ -101,8 +101,7 @@ func (r *run) play(events []event) {
 			r.views() // a process may start and leave between two samples
 			r.carryOut(events[0])
 		}
-		time.Sleep(at - r.now())
-		synctest.Wait()
+		synctest.Sleep(at - r.now())
 		if listsRight := r.sample(); r.checkDeliveries() && listsRight {
 			continue
 		}

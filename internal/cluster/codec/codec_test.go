@@ -159,7 +159,7 @@ func (c *config) UnmarshalJSON(data []byte) error {
 		fields
 		Server string
 		Owner  *User
-	}{fields: fields{Retries: 3}}
+	}{Retries: 3}
 	err := json.Unmarshal(data, &v)
 	*c = config(v.fields)
 	c.Host = strings.ToLower(c.Host + v.Server)

@@ -14,7 +14,7 @@ type testStore struct {
 
 // newStore returns the store of a member "b" and an empty map.
 func newStore(t testing.TB) (*testStore, *Map) {
-	s := &testStore{Store{Options: Options{Self: "b", MaxBytes: 1 << 20, TombstoneTTL: time.Hour}}, t}
+	s := &testStore{Store{Self: "b", MaxBytes: 1 << 20, TombstoneTTL: time.Hour}, t}
 	s.at(0)
 	return s, &Map{Ref: NewRef(KindMap, "test")}
 }

@@ -54,7 +54,7 @@ func (s *Departures) Add(p *Peer, now time.Duration) {
 // Recall records a member with a data directory that was running or awaited when the
 // previous process of this member ended. It may have any space.
 func (s *Departures) Recall(name string, now time.Duration, unreachable bool) {
-	s.ByName[name] = &Departure{Announcement: format.Announcement{Stores: true, HasMany: true}, At: now, Unreachable: unreachable, IsAwaited: true}
+	s.ByName[name] = &Departure{Stores: true, HasMany: true, At: now, Unreachable: unreachable, IsAwaited: true}
 }
 
 // IsRecalled reports whether d, which may be nil, is the result of Recall.

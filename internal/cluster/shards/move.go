@@ -75,7 +75,7 @@ func (m *Machine) pursueMoves() {
 // askToEnd sends the Ask of a move.
 func (m *Machine) askToEnd(name string, mv move, lostUpTo uint64) {
 	seemsLost := m.takeTimer.isLongest(m.opts.ProbeInterval)
-	m.send(name, Message{Kind: Ask, Ref: mv.ref, Shards: mv.shards, AlsoByStream: seemsLost, Extension: Extension{LostUpTo: lostUpTo}})
+	m.send(name, Message{Kind: Ask, Ref: mv.ref, Shards: mv.shards, AlsoByStream: seemsLost, LostUpTo: lostUpTo})
 }
 
 // advanceMove records which awaited shards have ended on the sender of a

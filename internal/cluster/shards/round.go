@@ -112,7 +112,7 @@ func (m *Machine) pursueBids() {
 	for name := range m.late {
 		// While views differ, all are late, which no stream repairs.
 		seemsLost := m.round.silent[name] && m.askTimer.isLongest(m.opts.ProbeInterval)
-		m.send(name, Message{Kind: Ask, Ref: m.round.ref, AlsoByStream: seemsLost, Extension: Extension{Tries: m.round.tries}})
+		m.send(name, Message{Kind: Ask, Ref: m.round.ref, AlsoByStream: seemsLost, Tries: m.round.tries})
 		m.round.silent[name] = true
 	}
 	m.concludeRound() // this member may be the only one

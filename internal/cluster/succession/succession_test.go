@@ -12,7 +12,7 @@ func keeper(name string) Keeper { return Keeper{name, uint64(name[0])} }
 
 // waiting returns a process that runs shards, and needs a generation from some members.
 func waiting(name string, has, needs uint64, from ...string) *State {
-	s := &State{Self: keeper(name), Standing: Standing{Has: has, Needs: needs, Runs: true}}
+	s := &State{Self: keeper(name), Has: has, Needs: needs, Runs: true}
 	for _, other := range from {
 		s.From = append(s.From, keeper(other))
 	}
@@ -90,7 +90,7 @@ func TestRemovedMemberDoesNotEndLaterWait(t *testing.T) {
 }
 
 func TestMemberWithoutShardsNeedsAllMaps(t *testing.T) {
-	s, source := &State{Self: keeper("g")}, Report{Standing: Standing{Has: 5, Needs: 5}, IsLive: true}
+	s, source := &State{Self: keeper("g")}, Report{Has: 5, Needs: 5, IsLive: true}
 	if s.Hear(keeper("a"), source); s.Needs != 0 || s.Wants(keeper("a"), source) {
 		t.Errorf("it takes part without the maps: %+v", s)
 	}

@@ -82,8 +82,7 @@ func TestQueuedBroadcastIsSentAtOnce(t *testing.T) {
 		q.add("a")
 		synctest.Wait()
 		l.net.wantSent("1:a", "2:a")
-		time.Sleep(interval / 2)
-		synctest.Wait()
+		synctest.Sleep(interval / 2)
 		l.net.wantSent("1:a", "2:a")
 		if l.asksAfter(func() { time.Sleep(time.Hour) }) {
 			t.Error("an empty queue is polled")
@@ -94,8 +93,7 @@ func TestQueuedBroadcastIsSentAtOnce(t *testing.T) {
 func TestLoneNodePollsWhenAMemberJoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newTestLoop(t, 0, script("a"))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		l.net.others = 1
 		if l.asksAfter(func() { time.Sleep(time.Hour) }) {
 			t.Error("a lone node has a timer")

@@ -108,7 +108,7 @@ func queueOf(transmissions int, msgs ...string) *testQueue {
 	return (&testQueue{transmissions: transmissions}).add(msgs...)
 }
 
-func member(number int) swim.Target { return swim.Target{Peer: swim.Peer{Name: fmt.Sprint(number)}} }
+func member(number int) swim.Target { return swim.Target{Name: fmt.Sprint(number)} }
 
 // network stands in for the members and the packets of a node.
 type network struct {

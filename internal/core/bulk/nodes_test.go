@@ -85,7 +85,7 @@ func (m *queuedMessage) Finished() {
 func broadcasters(env *Env, n, maxLarge int, tweaks ...func(*Config)) ([]*Memberlist, []*broadcaster) {
 	apps := map[string]*broadcaster{}
 	tweaks = append(tweaks, func(c *Config) {
-		app := &broadcaster{received: map[string]int{}, TransmitLimitedQueue: TransmitLimitedQueue{RetransmitMult: 3, NumNodes: func() int { return n }}}
+		app := &broadcaster{received: map[string]int{}, RetransmitMult: 3, NumNodes: func() int { return n }}
 		app.install(c, maxLarge)
 		apps[c.Name] = app
 	})
@@ -154,8 +154,7 @@ func TestLargeBroadcastsReachAllOnce(t *testing.T) {
 		if apps[7].count(tooBig) != 0 || !slices.ContainsFunc(apps, func(a *broadcaster) bool { return a.count(small) > 0 }) {
 			t.Error("a small message was lost, or one above the limit was delivered")
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		for i, body := range bodies {
 			wantOnce(t, apps, i%10, body)
 			select {

@@ -49,8 +49,7 @@ func WithCode(code Code, err error) error { return codedError{err, code} }
 // CodeOf returns the code that WithCode has given to err or an error in it, or
 // otherwise.
 func CodeOf(err error, otherwise Code) Code {
-	var coded codedError
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[codedError](err); ok {
 		return coded.code
 	}
 	return otherwise

@@ -135,8 +135,7 @@ func TestEventsDuringBlockedNotifyMsg(t *testing.T) {
 					s.Send(m, alive)
 					time.Sleep(pause)
 				}
-				time.Sleep(100 * time.Millisecond)
-				synctest.Wait()
+				synctest.Sleep(100 * time.Millisecond)
 				app.Set(func() {
 					if len(delays) != 1000 || slices.Max(delays) != 100*time.Millisecond {
 						t.Errorf("%d of 1000 events were delivered, after %v", len(delays), delays)
@@ -261,8 +260,7 @@ func (c joinCase) run(t *testing.T, env *Env) {
 	go m.Join(append(c.others, peer.LocalNode().Address()))
 	time.Sleep(100 * time.Millisecond)
 	env.FakeNode("s").SendRaw(m, userMessage("x"))
-	time.Sleep(2 * time.Minute)
-	synctest.Wait()
+	synctest.Sleep(2 * time.Minute)
 	if got := app.RecordedCalls("MergeRemoteState", "NotifyMsg"); got != c.want || after != c.after {
 		t.Errorf("%s after %v; want %s after %v", got, after, c.want, c.after)
 	}
@@ -286,8 +284,7 @@ func TestHeldMessagesAreBounded(t *testing.T) {
 		if got := app.RecordedCalls("NotifyMsg"); got != "" {
 			t.Errorf("delivered while the node joins: %s", got)
 		}
-		time.Sleep(time.Second) // then the messages are delivered, although the Join is not complete
-		synctest.Wait()
+		synctest.Sleep(time.Second) // then the messages are delivered, although the Join is not complete
 		if got := strings.Count(app.RecordedCalls(), "NotifyMsg"); got != 10 {
 			t.Errorf("%d messages were held, want HandoffQueueDepth", got)
 		}

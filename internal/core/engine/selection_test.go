@@ -34,8 +34,7 @@ func TestSelectionRate(t *testing.T) {
 			return swim.Selection{}
 		})
 		go s.Run(calls.Closed())
-		time.Sleep(10*time.Second + engine.SelectionPause)
-		synctest.Wait()
+		synctest.Sleep(10*time.Second + engine.SelectionPause)
 		if len(at) != 11 {
 			t.Errorf("%d selections in 10 s without changes, want 11", len(at))
 		}
@@ -47,8 +46,7 @@ func TestSelectionRate(t *testing.T) {
 			s.Notify() // without a change, this causes no selection
 			time.Sleep(10 * time.Millisecond)
 		}
-		time.Sleep(engine.SelectionPause)
-		synctest.Wait()
+		synctest.Sleep(engine.SelectionPause)
 		for i := 1; i < len(at); i++ {
 			if pause := at[i].Sub(at[i-1]); pause < engine.SelectionPause {
 				t.Errorf("%v between two selections", pause)

@@ -140,8 +140,8 @@ func ParseTarget(text string, port uint16) (Target, error) {
 // parseTarget is ParseTarget. It returns why the text is invalid, or "".
 func parseTarget(text string, port uint16) (t Target, reason string) {
 	hostPort := trim(text)
-	if i := strings.LastIndexByte(hostPort, '/'); i >= 0 {
-		t.Name, hostPort = hostPort[:i], hostPort[i+1:]
+	if name, rest, ok := strings.CutLast(hostPort, "/"); ok {
+		t.Name, hostPort = name, rest
 		if reason := checkSlash(t.Name, hostPort); reason != "" {
 			return t, reason
 		}

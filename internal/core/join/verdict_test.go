@@ -98,8 +98,7 @@ func TestWhenLoneNodeIsFirst(t *testing.T) {
 		withJoiner(t, func(j *Joiner, n *fakeNode) {
 			test.begin(j, n)
 			before := stateAfter(j, test.after-1)
-			time.Sleep(time.Nanosecond)
-			synctest.Wait() // for a source that answers now
+			synctest.Sleep(time.Nanosecond) // for a source that answers now
 			if after := stateAfter(j, 0); before != test.before || after != ready {
 				t.Errorf("%s: %q before %v, and then %q", test.name, before, test.after, after)
 			}

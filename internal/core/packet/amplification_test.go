@@ -219,12 +219,10 @@ func reflectedPackets(t *testing.T, kind string, packet []byte) (sent []datagram
 	n.engine.Step(func(m *swim.Machine, now time.Time) {
 		m.Dead(now, &wire.Dead{Incarnation: 5, Node: "removed", From: "member"})
 	})
-	time.Sleep(31 * time.Second) // longer than GossipToTheDeadTime
-	synctest.Wait()
+	synctest.Sleep(31 * time.Second) // longer than GossipToTheDeadTime
 	n.take()
 	n.receive(packet, forgedSource)
-	time.Sleep(1500 * time.Millisecond) // three times ProbeTimeout
-	synctest.Wait()
+	synctest.Sleep(1500 * time.Millisecond) // three times ProbeTimeout
 	members := map[string]bool{}
 	n.engine.View(func(m *swim.Machine) {
 		for row := range m.All {

@@ -33,8 +33,7 @@ func TestBroadcastIsOnceInEachPacket(t *testing.T) {
 		app := &App{Broadcasts: func(int, int) [][]byte { return [][]byte{[]byte(text)} }}
 		m := env.Create("m", Intercept(&Interceptor{Write: count}), func(c *Config) { c.Delegate, c.EnableCompression = app, false })
 		env.Join(env.Create("z", new(App).Install), m)
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		if packets.Load() == 0 || copies.Load() != packets.Load() {
 			t.Errorf("%d packets contain %d copies", packets.Load(), copies.Load())
 		}

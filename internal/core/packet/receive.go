@@ -156,8 +156,7 @@ func (r *Receiver) recordInvalid(err error, d *Datagram) {
 		from = net.UDPAddrFromAddrPort(d.From.Addr)
 	}
 	layer, reason := "packet", "invalid"
-	var invalid *wire.Error
-	if errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*wire.Error](err); ok {
 		layer, reason = invalid.Layer.String(), invalid.Reason
 	}
 	r.Metrics.Drop(layer, reason)

@@ -200,8 +200,8 @@ func (s *Syncer) pull(from swim.Peer) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 	defer cancel()
 	x := swim.Exchange{
-		PushPull: swim.PushPull{Peer: from, Purpose: swim.AntiEntropy},
-		Request:  swim.Request{Empty: true, Features: wire.FeaturePull},
+		Peer: from, Purpose: swim.AntiEntropy,
+		Request: swim.Request{Empty: true, Features: wire.FeaturePull},
 	}
 	theirs, err := s.fetchState(ctx, &x, new(outbound))
 	if err != nil {

@@ -57,7 +57,7 @@ func TestFurtherJoinPostponesPull(t *testing.T) {
 	own := snapshot{from: swim.Peer{Name: "seed"}, hasData: true, isHolder: true, isQuick: true}
 	for calls, want := range map[int]time.Duration{0: catchUpDelay, 1: 2 * catchUpDelay, 100: maxQuickJoin} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &Syncer{Config: Config{Tasks: task.NewGroup()}}
+			s := &Syncer{Tasks: task.NewGroup()}
 			s.catchUp.add(own, true)
 			var joins sync.WaitGroup
 			defer joins.Wait()
@@ -77,7 +77,7 @@ func TestFurtherJoinPostponesPull(t *testing.T) {
 func TestPullWaitsForSilentSeedOnlyBriefly(t *testing.T) {
 	for joins, want := range []time.Duration{catchUpDelay, maxQuickJoin} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &Syncer{Config: Config{Tasks: task.NewGroup()}}
+			s := &Syncer{Tasks: task.NewGroup()}
 			s.catchUp.joins.Store(int64(joins))
 			if begun := time.Now(); !s.awaitJoins() || time.Since(begun) != want {
 				t.Errorf("with %d silent seeds, the pull waits for %v, want %v", joins, time.Since(begun), want)

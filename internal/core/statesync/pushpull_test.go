@@ -147,7 +147,7 @@ func TestBusyMember(t *testing.T) {
 		})
 		for i, wait := range []time.Duration{150 * time.Millisecond, 5 * time.Second} {
 			release := fillSlots(&Streams(nodes[0]).PushPullSlots)
-			go Syncer(nodes[1]).RunPushPull(swim.PushPull{Peer: swim.Peer{Name: "a", Addr: Self(nodes[0]).Addr}})
+			go Syncer(nodes[1]).RunPushPull(swim.PushPull{Name: "a", Addr: Self(nodes[0]).Addr})
 			time.Sleep(wait)
 			release()
 			time.Sleep(time.Second)
@@ -214,8 +214,7 @@ func TestHangingDelegateFreesSlots(t *testing.T) {
 				if n := Streams(m).PushPullSlots.Len(); n != stream.MaxPushPulls {
 					t.Fatalf("%d push/pulls wait for the delegate", n)
 				}
-				time.Sleep(2 * time.Minute) // the joins have timed out
-				synctest.Wait()
+				synctest.Sleep(2 * time.Minute) // the joins have timed out
 				s := Streams(m)
 				if s.PushPullSlots.Len() != 0 || s.StreamSlots.Len() != 0 || s.ServedBytes.Held() != 0 || s.Open() != 0 {
 					t.Errorf("resources are still in use: %d push/pulls, %d slots, %d bytes, %d sockets",

@@ -63,7 +63,7 @@ func TestOnlyFailuresThatOtherJoinsCauseAreRetried(t *testing.T) {
 
 func TestShutdownEndsWaitForTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Syncer{Config: Config{Tasks: task.NewGroup(), Timeout: time.Second}}
+		s := &Syncer{Tasks: task.NewGroup(), Timeout: time.Second}
 		(&turn{line: &s.line}).occupy(true)
 		time.AfterFunc(time.Minute, func() { s.Tasks.Close() })
 		tries := 0

@@ -21,11 +21,11 @@ func TestIdleConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var idle idleConns
 		var open atomic.Int64 // number of connections that are not closed
-		s := &Server{Options: Options{Tasks: task.NewGroup()}}
+		s := &Server{Tasks: task.NewGroup()}
 		// put opens a connection to peer n, which is idle from now on.
 		put := func(n int) *dialed {
 			open.Add(1)
-			c := &dialed{conn: conn{server: s, quota: &s.DialedBytes, closeConn: func() { open.Add(-1) }}}
+			c := &dialed{server: s, quota: &s.DialedBytes, closeConn: func() { open.Add(-1) }}
 			idle.put(peerNumber(n), c)
 			synctest.Wait()
 			return c
@@ -51,13 +51,11 @@ func TestIdleConnections(t *testing.T) {
 			t.Errorf("%d connections are open, want %d, without the oldest", open.Load(), want)
 		}
 
-		time.Sleep(IdleTimeout - time.Nanosecond)
-		synctest.Wait()
+		synctest.Sleep(IdleTimeout - time.Nanosecond)
 		if open.Load() != maxIdle+1 {
 			t.Errorf("%d connections are open before IdleTimeout", open.Load())
 		}
-		time.Sleep(time.Nanosecond)
-		synctest.Wait()
+		synctest.Sleep(time.Nanosecond)
 		if open.Load() != 1 {
 			t.Errorf("%d connections are open after IdleTimeout", open.Load())
 		}

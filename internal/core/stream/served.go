@@ -50,7 +50,7 @@ type served struct {
 
 // newServed returns the state of a new stream.
 func newServed(s *Server, nc net.Conn) *served {
-	c := &served{conn: conn{server: s, nc: nc, label: s.Label, quota: &s.ServedBytes}, preface: math.MaxInt, copied: true}
+	c := &served{server: s, nc: nc, label: s.Label, quota: &s.ServedBytes, preface: math.MaxInt, copied: true}
 	c.nextReader(c, false)
 	return c
 }

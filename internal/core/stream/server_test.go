@@ -102,7 +102,7 @@ func TestFullBacklogDelaysNoPing(t *testing.T) {
 		if n, err := z.Join([]string{m.LocalNode().Address()}); n != 1 || err != nil {
 			t.Errorf("join from another node: %d, %v", n, err)
 		}
-		ping := swim.StreamPing{Peer: swim.Peer{Name: "m", Addr: Self(m).Addr}, Seq: 3}
+		ping := swim.StreamPing{Name: "m", Addr: Self(m).Addr, Seq: 3}
 		if err := Streams(z).Ping(t.Context(), ping); err != nil {
 			t.Errorf("stream ping: %v", err)
 		}
@@ -162,7 +162,7 @@ func TestNoStreamMemory(t *testing.T) {
 		m, z := env.Create("m", NoTimers, app.Install), env.Create("z", NoTimers)
 		Streams(m).ServedBytes.Take(stream.MaxServedBytes, true) // reserves all memory
 		env.Join(z, m)
-		ping := swim.StreamPing{Peer: swim.Peer{Name: "m", Addr: Self(m).Addr}, Seq: 3}
+		ping := swim.StreamPing{Name: "m", Addr: Self(m).Addr, Seq: 3}
 		if err := Streams(z).Ping(t.Context(), ping); err != nil {
 			t.Errorf("stream ping: %v", err)
 		}
@@ -201,8 +201,7 @@ func TestBusyReply(t *testing.T) {
 					}
 					defer conn.Close()
 				}
-				time.Sleep(2 * stream.BusyTimeout)
-				synctest.Wait()
+				synctest.Sleep(2 * stream.BusyTimeout)
 				if n := Streams(m).BusyReads(); n != 0 {
 					t.Errorf("%d refused streams are still being read", n)
 				}
@@ -271,7 +270,7 @@ func TestStreamPingOfUnknownMember(t *testing.T) {
 		HandleAlive(member, wire.Alive{
 			Incarnation: 1, Node: "restarted", Addr: restarted.LocalNode().Addr, Port: restarted.LocalNode().Port, Vsn: DefaultVsn,
 		})
-		ping := swim.StreamPing{Peer: swim.Peer{Name: "restarted", Addr: Self(restarted).Addr}, Seq: 1}
+		ping := swim.StreamPing{Name: "restarted", Addr: Self(restarted).Addr, Seq: 1}
 		if err := Streams(member).Ping(t.Context(), ping); err != nil {
 			t.Fatal(err)
 		}
@@ -365,7 +364,7 @@ func TestIdleStreamsDoNotBlockOthers(t *testing.T) {
 					if err := z.SendReliable(m.LocalNode(), []byte("x")); err != nil {
 						t.Errorf("message: %v", err)
 					}
-					ping := swim.StreamPing{Peer: swim.Peer{Name: "m", Addr: Self(m).Addr}, Seq: 3}
+					ping := swim.StreamPing{Name: "m", Addr: Self(m).Addr, Seq: 3}
 					if err := Streams(z).Ping(t.Context(), ping); err != nil {
 						t.Errorf("ping by stream: %v", err)
 					}
@@ -454,8 +453,7 @@ func TestWaitForBacklogEnds(t *testing.T) {
 		if n := Streams(m).Open(); n != 1 {
 			t.Errorf("%d messages wait, want 1", n)
 		}
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		if s := Streams(m); s.Open() != 0 || s.StreamSlots.Len() != 0 || s.Backlog.Held() != held {
 			t.Errorf("resources are still in use: %d sockets, %d slots, %d bytes", s.Open(), s.StreamSlots.Len(), s.Backlog.Held()-held)
 		}
@@ -487,7 +485,7 @@ func TestClosedPortRefusesStream(t *testing.T) {
 	defer m.Shutdown()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	err = Streams(m).Ping(ctx, swim.StreamPing{Peer: swim.Peer{Name: "gone", Addr: closedPort}, Seq: 1, Until: time.Now().Add(time.Minute)})
+	err = Streams(m).Ping(ctx, swim.StreamPing{Name: "gone", Addr: closedPort, Seq: 1, Until: time.Now().Add(time.Minute)})
 	if !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.Errno(10061)) { // the same error on Windows
 		t.Errorf("stream ping of a closed port: %v, want ECONNREFUSED", err)
 	}
@@ -504,7 +502,7 @@ func TestStreamPingKeepsEarlierResult(t *testing.T) {
 			tr.Dial = dial
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			if err := Streams(m).Ping(ctx, swim.StreamPing{Peer: swim.Peer{Name: "x", Addr: Self(m).Addr}, Seq: 1, Until: time.Now().Add(time.Second)}); err == nil {
+			if err := Streams(m).Ping(ctx, swim.StreamPing{Name: "x", Addr: Self(m).Addr, Seq: 1, Until: time.Now().Add(time.Second)}); err == nil {
 				t.Error("a ping without an answer succeeded")
 			}
 		}
@@ -587,8 +585,7 @@ func TestConnectionsAreReused(t *testing.T) {
 		if held := Streams(z).DialedBytes.Held(); held > stream.AlwaysAllowed {
 			t.Errorf("the acknowledgements of the handled messages still count as %d bytes", held)
 		}
-		time.Sleep(stream.IdleTimeout)
-		synctest.Wait()
+		synctest.Sleep(stream.IdleTimeout)
 		if Streams(m).Open() != 0 || Streams(z).Open() != 0 || Streams(m).StreamSlots.Len() != 0 {
 			t.Errorf("%d and %d connections are open after IdleTimeout", Streams(m).Open(), Streams(z).Open())
 		}

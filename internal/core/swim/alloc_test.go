@@ -20,7 +20,7 @@ func TestHotPathAllocations(t *testing.T) {
 	ping := &wire.Ping{SeqNo: 9, Node: "a", SourceAddr: ip[:], SourcePort: 7946, SourceNode: "node-00050"}
 	known := aliveOf("node-00050", 50, 1)
 	rows := m.Rows(nil)
-	from := Arrival{Peer: Peer{Addr: addrOf(50)}}
+	from := Arrival{Addr: addrOf(50)}
 	for name, do := range map[string]func(){
 		"an alive message without a change": func() { m.Alive(m.now, known) },
 		"an old suspicion":                  func() { m.Suspect(m.now, &wire.Suspect{Node: "node-00050", From: "x"}) },
@@ -101,10 +101,10 @@ func TestMemberSize(t *testing.T) {
 func TestTakenOutputIsStable(t *testing.T) {
 	m := newTestMachine(t)
 	var first, second Output
-	m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(2)}}, &wire.Ping{SeqNo: 1}, []byte("first"))
+	m.Ping(m.now, Arrival{Addr: addrOf(2)}, &wire.Ping{SeqNo: 1}, []byte("first"))
 	m.Take(&first)
 	kept := string(first.Packets[0].Body)
-	m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(2)}}, &wire.Ping{SeqNo: 2}, []byte("other"))
+	m.Ping(m.now, Arrival{Addr: addrOf(2)}, &wire.Ping{SeqNo: 2}, []byte("other"))
 	m.Take(&second)
 	if string(first.Packets[0].Body) != kept {
 		t.Error("the first output has changed when the second was taken")

@@ -35,7 +35,7 @@ func BenchmarkPingToAck(b *testing.B) {
 	m, _ := newLargeCluster(b, 1000)
 	ip := addrOf(500).Addr().As4()
 	p := &wire.Ping{SeqNo: 9, Node: "a", SourceAddr: ip[:], SourcePort: 7946, SourceNode: "node-00500"}
-	from := Arrival{Peer: Peer{Addr: addrOf(500)}}
+	from := Arrival{Addr: addrOf(500)}
 	b.ReportAllocs()
 	for b.Loop() {
 		m.Ping(m.now, from, p, nil)

@@ -83,7 +83,7 @@ func TestAckWithAccusation(t *testing.T) {
 	m.advance(time.Millisecond)
 	ping := pingFrom("b", addrOf(2))
 	ping.SeqNo = 3
-	m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(2)}}, &ping, []byte("payload"))
+	m.Ping(m.now, Arrival{Addr: addrOf(2)}, &ping, []byte("payload"))
 	p := m.takeOutput().Packets[0]
 	var ack wire.Ack
 	var suspect wire.Suspect
@@ -104,7 +104,7 @@ func TestAccusationDestination(t *testing.T) {
 		m.Suspect(m.now, &wire.Suspect{Node: "b", Incarnation: 1, From: "c"})
 		m.takeOutput()
 		ping := pingFrom("b", addrOf(n))
-		m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(n)}, Authenticated: true}, &ping, nil)
+		m.Ping(m.now, Arrival{Addr: addrOf(n), Authenticated: true}, &ping, nil)
 		if p := m.takeOutput().Packets[0]; p.To.Addr != addrOf(n) || (p.Extra != nil) != want {
 			t.Errorf("sent to %v with suspicion %x, want it at %v: %v", p.To.Addr, p.Extra, addrOf(n), want)
 		}

@@ -188,7 +188,7 @@ func TestPingsOfOtherClustersAreNoContact(t *testing.T) {
 		m.run(time.Second, func(*Output) {})
 		p := pingFrom("z", addrOf(200))
 		p.Node = "other"
-		m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(200)}}, &p, nil)
+		m.Ping(m.now, Arrival{Addr: addrOf(200)}, &p, nil)
 	}
 	if n := m.NumAlive(); n != 1 {
 		t.Errorf("after 20 minutes, %d members are listed as alive, want only this node", n)

@@ -94,7 +94,7 @@ func TestCoordinateDoesNotAmplify(t *testing.T) {
 	bare := len((&wire.Ack{SeqNo: 1, Payload: payload}).Append(nil))
 	for limit := bare; limit < bare+2*vivaldi.Size; limit++ {
 		m.takeOutput()
-		m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(99)}, MaxReply: limit}, &wire.Ping{SeqNo: 1}, payload)
+		m.Ping(m.now, Arrival{Addr: addrOf(99), MaxReply: limit}, &wire.Ping{SeqNo: 1}, payload)
 		var ack wire.Ack
 		body := m.takeOutput().Packets[0].Body
 		if err := ack.Decode(body[1:]); err != nil || len(body) > limit || len(ack.Payload) == 0 ||

@@ -79,7 +79,7 @@ func TestInquiriesAreLimited(t *testing.T) {
 	for range 3000 {
 		ping := pingFrom("x", addrOf(24))
 		ping.Node = "a"
-		m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(24)}}, &ping, nil)
+		m.Ping(m.now, Arrival{Addr: addrOf(24)}, &ping, nil)
 		for _, p := range m.takeOutput().PushPulls {
 			if p.Purpose == Inquiry && p.Addr == addrOf(24) {
 				at = append(at, m.now.Sub(noon))

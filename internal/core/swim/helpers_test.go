@@ -148,7 +148,7 @@ func (m *testMachine) nextProbe() {
 // addrOf(n).
 func (m *testMachine) receivePing(name string, n int) {
 	ping := pingFrom(name, addrOf(n))
-	m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(n)}}, &ping, nil)
+	m.Ping(m.now, Arrival{Addr: addrOf(n)}, &ping, nil)
 }
 
 // pingFrom returns a ping that the node with that name and address has sent.

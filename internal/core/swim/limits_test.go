@@ -43,7 +43,7 @@ func TestStrangersLeaveRelaysToMembers(t *testing.T) {
 	m.requestIndirectPing(0, false) // it does not count for strangers
 	m.takeOutput()
 	for i := range uint32(maxUnauthRelays + 10) {
-		m.IndirectPing(m.now, Arrival{Peer: Peer{Addr: addrOf(99)}}, &wire.IndirectPing{SeqNo: i, Target: []byte{10, 0, 0, 3}, Node: "c"})
+		m.IndirectPing(m.now, Arrival{Addr: addrOf(99)}, &wire.IndirectPing{SeqNo: i, Target: []byte{10, 0, 0, 3}, Node: "c"})
 	}
 	if got := len(m.takeOutput().Packets); got != maxUnauthRelays {
 		t.Errorf("%d pings for a stranger, want %d", got, maxUnauthRelays)
@@ -58,7 +58,7 @@ func TestStrangersLeaveRelaysToMembers(t *testing.T) {
 func TestShortRequestCausesNoPacket(t *testing.T) {
 	for _, target := range [][]byte{{10, 0, 0, 99}, {10, 0, 0, 1}} {
 		m := newTestMachine(t)
-		m.IndirectPing(m.now, Arrival{Peer: Peer{Addr: addrOf(98)}, MaxReply: 5}, &wire.IndirectPing{Target: target, Node: "x", Nack: true})
+		m.IndirectPing(m.now, Arrival{Addr: addrOf(98), MaxReply: 5}, &wire.IndirectPing{Target: target, Node: "x", Nack: true})
 		m.run(time.Second, nil)
 		if out := m.takeOutput(); len(out.Packets) != 0 || len(eventsOf(out, Ignored)) != 1 {
 			t.Errorf("a request to ping %v causes %+v and %+v", target, out.Packets, out.Events)

@@ -81,7 +81,7 @@ func TestPingIsAcked(t *testing.T) {
 	m := newTestMachine(t)
 	m.addMembers("b")
 	ip := addrOf(2).Addr().As4()
-	m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(2)}},
+	m.Ping(m.now, Arrival{Addr: addrOf(2)},
 		&wire.Ping{SeqNo: 9, Node: "a", SourceAddr: ip[:], SourcePort: 7946, SourceNode: "b"}, []byte("hi"))
 	out := m.takeOutput()
 	if len(out.Packets) != 1 {

@@ -64,7 +64,7 @@ func (id *Identity) AppendIP(b []byte) []byte {
 
 // target returns the destination of packets to a node with this identity.
 func (id *Identity) target() Target {
-	return Target{Peer: Peer{Name: id.Name, Addr: id.Addr}, Checksum: understandsChecksum(id.Versions)}
+	return Target{Name: id.Name, Addr: id.Addr, Checksum: understandsChecksum(id.Versions)}
 }
 
 // Member is one row of the table. Its Identity is shared and never nil.

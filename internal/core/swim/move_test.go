@@ -181,7 +181,7 @@ func TestEcho(t *testing.T) {
 			if len(packets) != 1 || packets[0].To.Addr != to || message.Decode(packets[0].Body[1:]) != nil {
 				t.Fatalf("the packets are %+v, want a %T to %v", packets, message, to)
 			}
-			return Arrival{Peer: Peer{Addr: source}, MaxReply: len(packets[0].Body)}
+			return Arrival{Addr: source, MaxReply: len(packets[0].Body)}
 		}
 
 		a.Echo(a.now, a.table.find("b").Identity, other.Addr(), time.Second, make(chan Answer))

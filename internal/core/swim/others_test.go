@@ -41,7 +41,7 @@ func (s *scenario) doOthers(w *command) bool {
 		if w.has("goodbye-from") {
 			ping.Watch, ping.SeqNo = true, wire.GoodbyeSeq
 		}
-		m.Ping(m.now, Arrival{Peer: Peer{Addr: from}}, &ping, nil)
+		m.Ping(m.now, Arrival{Addr: from}, &ping, nil)
 	case "stream-pinged-by":
 		m.StreamPinged(m.now, Peer{Name: w.word(1), Addr: addrOf(numberOf(w.word(1)))})
 	case "periodic": // periodic ok|failed: a periodic push/pull has ended
@@ -54,7 +54,7 @@ func (s *scenario) doOthers(w *command) bool {
 		m.RepairDone(m.now, cost)
 	case "reconnected": // reconnected b [failed|other-cluster]: the push/pull of a reconnect has ended
 		err := map[string]error{"failed": io.EOF, "other-cluster": ErrOtherCluster}[w.words[len(w.words)-1]]
-		m.PushPullDone(m.now, PushPull{Peer: Peer{Name: w.word(1), Addr: addrOf(numberOf(w.word(1)))}, Purpose: Reconnect}, 0, err)
+		m.PushPullDone(m.now, PushPull{Name: w.word(1), Addr: addrOf(numberOf(w.word(1))), Purpose: Reconnect}, 0, err)
 	default:
 		return false
 	}

@@ -85,7 +85,7 @@ func TestSilentSuspectGetsOnlyProbesOverTCP(t *testing.T) {
 		t.Error("the suspect gets user broadcasts")
 	}
 	request := wire.IndirectPing{SeqNo: 1, Target: addrOf(2).Addr().AsSlice(), Port: 7946, Node: "b"}
-	m.IndirectPing(m.now, Arrival{Peer: Peer{Addr: addrOf(3)}, Authenticated: true}, &request)
+	m.IndirectPing(m.now, Arrival{Addr: addrOf(3), Authenticated: true}, &request)
 	m.run(10*time.Second, m.carryOut)
 	m.Alive(m.now, aliveOf("b", 2, 1)) // outdated
 	clear(m.dials)

@@ -27,7 +27,7 @@ func TestBroadcastsLeaveRoomForTheAck(t *testing.T) {
 		m.Alive(m.now, aliveOf(strings.Repeat("x", i+1), i+100, 1))
 	}
 	ping := pingFrom("b", addrOf(2))
-	m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(2)}}, &ping, make([]byte, 700))
+	m.Ping(m.now, Arrival{Addr: addrOf(2)}, &ping, make([]byte, 700))
 	ack := m.takeOutput().Packets[0]
 	if size := len(slices.Concat(ack.AppendMessages(nil)...)); size > 1400 || len(ack.Broadcasts) == 0 {
 		t.Errorf("a packet of %d bytes with %d broadcasts", size, len(ack.Broadcasts))

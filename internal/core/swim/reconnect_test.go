@@ -394,7 +394,7 @@ func TestPauseAfterRefusalGrows(t *testing.T) {
 	for age, want := range map[time.Duration]time.Duration{0: backoffUnit, time.Minute: time.Minute, time.Hour: time.Hour} {
 		m := newReconnectingMachine(t, "b")
 		m.advance(age)
-		m.PushPullDone(m.now, PushPull{Peer: Peer{Name: "b"}, Purpose: Reconnect}, 0, ErrOtherCluster)
+		m.PushPullDone(m.now, PushPull{Name: "b", Purpose: Reconnect}, 0, ErrOtherCluster)
 		if got := time.Duration(m.records.find("b").search.next - m.clock.now); got < want/2 || got > want*3/2 {
 			t.Errorf("%v after the failure, the pause is %v, want about %v", age, got, want)
 		}

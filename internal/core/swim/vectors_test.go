@@ -250,7 +250,7 @@ func feed(t *testing.T, m *Machine, b []byte) {
 	case wire.TypePing:
 		var x wire.Ping
 		err = x.Decode(body)
-		m.Ping(noon, Arrival{Peer: Peer{Addr: addrOf(9)}}, &x, nil) // addrOf(9) is the sender in the recording
+		m.Ping(noon, Arrival{Addr: addrOf(9)}, &x, nil) // addrOf(9) is the sender in the recording
 	case wire.TypeAck:
 		var x wire.Ack
 		err = x.Decode(body)

@@ -43,8 +43,7 @@ func describePacket(opened Opened, err error) string {
 
 // describeError returns the layer and reason of an error, without its cause.
 func describeError(err error) string {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Layer.String() + ": " + e.Reason
 	}
 	return err.Error()

@@ -34,8 +34,7 @@ func TestForgedDeathIsRefuted(t *testing.T) {
 		before := events.String()
 		attacker, known := env.FakeNode("s"), Incarnation(nodes[1], "b")
 		attacker.Send(watcher, &wire.Dead{Incarnation: known, Node: "b", From: "c"})
-		time.Sleep(2 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Minute)
 		if got := strings.TrimPrefix(events.String(), before+", "); got != "dead b, join b" {
 			t.Errorf("the events of the watcher are %q", got)
 		}
@@ -101,8 +100,7 @@ func TestMaxStreamsPerSource(t *testing.T) {
 		for range 50 {
 			s.Open(m, nil)
 		}
-		time.Sleep(stream.BusyTimeout + time.Millisecond) // until m has closed the idle streams above the limit
-		synctest.Wait()
+		synctest.Sleep(stream.BusyTimeout + time.Millisecond) // until m has closed the idle streams above the limit
 		if n := Streams(m).Open(); n != 4 {
 			t.Errorf("%d idle streams are served, want 4", n)
 		}
@@ -112,10 +110,9 @@ func TestMaxStreamsPerSource(t *testing.T) {
 		if n := Dropped(m, sink, "source_limit"); n != 1 {
 			t.Errorf("%d streams were counted as dropped, want 1", n)
 		}
-		env.Join(z, m)                 // uses a push/pull, which the limit permits
-		time.Sleep(Conf(m).TCPTimeout) // until m has closed the other idle streams
-		synctest.Wait()
-		ping := swim.StreamPing{Peer: swim.Peer{Name: "m", Addr: Self(m).Addr}, Seq: 3}
+		env.Join(z, m)                     // uses a push/pull, which the limit permits
+		synctest.Sleep(Conf(m).TCPTimeout) // until m has closed the other idle streams
+		ping := swim.StreamPing{Name: "m", Addr: Self(m).Addr, Seq: 3}
 		if err := Streams(z).Ping(t.Context(), ping); err != nil {
 			t.Errorf("stream ping after the idle streams have ended: %v", err)
 		}
@@ -141,7 +138,7 @@ func TestWaitingMessageIsNoStream(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		if err := Streams(z).Ping(t.Context(), swim.StreamPing{Peer: swim.Peer{Name: "m", Addr: Self(m).Addr}, Seq: 3}); err != nil {
+		if err := Streams(z).Ping(t.Context(), swim.StreamPing{Name: "m", Addr: Self(m).Addr, Seq: 3}); err != nil {
 			t.Errorf("stream ping from a source whose messages wait: %v", err)
 		}
 	})

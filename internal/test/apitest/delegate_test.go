@@ -80,13 +80,11 @@ func TestNodeSelection(t *testing.T) {
 					receivers[name] = app
 					env.Join(env.Create(name, NoTimers, func(conf *Config) { conf.Meta, conf.Delegate = []byte(name[:1]), app }), self)
 				}
-				time.Sleep(engine.SelectionPause) // until SelectNodes is called for the last join
-				synctest.Wait()
+				synctest.Sleep(engine.SelectionPause) // until SelectNodes is called for the last join
 				for _, app := range receivers {
 					app.Reset()
 				}
-				time.Sleep(20 * time.Second) // 100 gossip rounds
-				synctest.Wait()
+				synctest.Sleep(20 * time.Second) // 100 gossip rounds
 				var got []string
 				for name, app := range receivers {
 					if app.RecordedCalls("NotifyMsg") != "" {
@@ -140,14 +138,12 @@ func TestSelectNodesSeesAllMembers(t *testing.T) {
 		env.Join(failing, a)
 		c := env.Create("c")
 		env.Join(c, a)
-		time.Sleep(engine.SelectionPause)
-		synctest.Wait()
+		synctest.Sleep(engine.SelectionPause)
 		if _, nodes := calls.latest(); nodes != "a alive 1 00:00:00, b alive 1 00:00:00, c alive 1 00:00:00" {
 			t.Errorf("after the joins: %s", nodes)
 		}
 		before, _ := calls.latest()
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		if after, _ := calls.latest(); after-before != 10 {
 			t.Errorf("%d calls in 10 s without changes, want 10", after-before)
 		}
@@ -155,14 +151,12 @@ func TestSelectNodesSeesAllMembers(t *testing.T) {
 		if err := c.Leave(time.Second); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(engine.SelectionPause)
-		synctest.Wait()
+		synctest.Sleep(engine.SelectionPause)
 		if _, nodes := calls.latest(); !strings.Contains(nodes, "c left 1 00:00:10") {
 			t.Errorf("after c has left: %s", nodes)
 		}
 		failing.Shutdown()
-		time.Sleep(30 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(30 * time.Second)
 		if _, nodes := calls.latest(); !strings.Contains(nodes, "b dead 1 ") {
 			t.Errorf("after b has failed: %s", nodes)
 		}
@@ -171,7 +165,7 @@ func TestSelectNodesSeesAllMembers(t *testing.T) {
 
 func TestNodeState(t *testing.T) {
 	for state, want := range map[NodeStateType]bool{StateAlive: false, StateSuspect: false, StateDead: true, StateLeft: true} {
-		n := &NodeState{Node: Node{Name: "a", Addr: []byte{10, 0, 0, 1}, Port: 7946}, State: state}
+		n := &NodeState{Name: "a", Addr: []byte{10, 0, 0, 1}, Port: 7946, State: state}
 		if n.DeadOrLeft() != want {
 			t.Errorf("%v: DeadOrLeft is %v", state, !want)
 		}
@@ -193,11 +187,9 @@ func TestPushPullNodesIsUsed(t *testing.T) {
 				for i := range 4 {
 					env.Join(env.Create(fmt.Sprint("m", i), NoTimers, func(c *Config) { c.Delegate = app }), a)
 				}
-				time.Sleep(2 * time.Minute) // the push/pulls after the joins have ended
-				synctest.Wait()
+				synctest.Sleep(2 * time.Minute) // the push/pulls after the joins have ended
 				app.Reset()
-				time.Sleep(10 * Conf(a).PushPullInterval)
-				synctest.Wait()
+				synctest.Sleep(10 * Conf(a).PushPullInterval)
 				if got := strings.Count(app.RecordedCalls("LocalState"), "LocalState"); got != 10*want {
 					t.Errorf("%d push/pulls in 10 intervals, want %d", got, 10*want)
 				}

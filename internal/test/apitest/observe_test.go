@@ -107,8 +107,7 @@ func TestLogOfFirstDay(t *testing.T) {
 		if err := cluster.Nodes["c"].Leave(time.Second); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second)
-		synctest.Wait() // the log is written in the background
+		synctest.Sleep(time.Second) // the log is written in the background
 		for _, want := range []string{
 			"member joined member=b address=" + cluster.Addr("b"), "member restarted member=b address=" + cluster.Addr("b"),
 			"an address to join has not answered yet: is it right? address=" + cluster.Addr("c"), "member left member=c",

@@ -360,8 +360,7 @@ func TestCrashAmongMembersWithoutWatches(t *testing.T) {
 
 func TestIdleMemberKeepsFourConnections(t *testing.T) {
 	withWatchedCluster(t, 16, func(c *watchedCluster) {
-		time.Sleep(7 * time.Minute) // longer than a stream is kept
-		synctest.Wait()
+		synctest.Sleep(7 * time.Minute) // longer than a stream is kept
 		for name, m := range c.Nodes {
 			if open := nodetest.Streams(m).Open(); open != 4 {
 				c.Errorf("%s has %d connections", name, open)

@@ -79,11 +79,11 @@ func TestPrintedCommands(t *testing.T) {
 
 func start(p *project, prog program) {
 	p.setKey(rightKey)
-	last := strings.LastIndex(prog.start, "\n")
-	p.must(prog.start[:last])
+	setup, request, _ := strings.CutLast(prog.start, "\n")
+	p.must(setup)
 	p.wantReady(members)
 	p.await("the printed request gets "+prog.answer, func() bool {
-		return strings.HasPrefix(p.must(prog.start[last+1:]), prog.answer)
+		return strings.HasPrefix(p.must(request), prog.answer)
 	})
 	for line := range strings.Lines(p.must("docker compose ps --quiet | xargs -n 1 docker port")) {
 		if !strings.Contains(line, "-> 127.0.0.1:") {

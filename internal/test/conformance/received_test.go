@@ -209,7 +209,7 @@ func checkStreamAck(t *testing.T, v *vector, b []byte, _ string) {
 	r.answerDials(b)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	ping := swim.StreamPing{Peer: swim.Peer{Addr: netip.MustParseAddrPort("10.0.0.2:7946"), Name: "bravo"}, Seq: 1}
+	ping := swim.StreamPing{Addr: netip.MustParseAddrPort("10.0.0.2:7946"), Name: "bravo", Seq: 1}
 	if err := Streams(r.m).Ping(ctx, ping); err != nil {
 		t.Error(err)
 	}

@@ -1223,7 +1223,7 @@ func sendStream(t *testing.T, v *vector, captured []byte) []byte {
 			t.Fatal(err)
 		}
 	case v.Name == "stream_ping":
-		ping := swim.StreamPing{Peer: swim.Peer{Addr: netip.MustParseAddrPort("10.0.0.2:7946"), Name: "bravo"}, Seq: 1}
+		ping := swim.StreamPing{Addr: netip.MustParseAddrPort("10.0.0.2:7946"), Name: "bravo", Seq: 1}
 		if err := Streams(r.m).PingUnrecorded(context.Background(), ping); err == nil {
 			t.Error("a stream ping without an ack succeeds")
 		}

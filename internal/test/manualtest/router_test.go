@@ -49,8 +49,7 @@ func (c *routedCluster) start(host, name string, metadata []byte) {
 // owners returns the owner of each key after a delay. All members must agree on it.
 func (c *routedCluster) owners(after time.Duration) map[string]string {
 	c.Helper()
-	time.Sleep(after)
-	synctest.Wait()
+	synctest.Sleep(after)
 	want := c.ownersAt("a")
 	for host := range c.Nodes {
 		if !maps.Equal(c.ownersAt(host), want) {

@@ -33,13 +33,13 @@ func (r *Recording) Add(instance, metrics string) {
 		if line[0] == '#' {
 			continue
 		}
-		end := strings.LastIndexByte(line, ' ')
-		metric, labels, _ := strings.Cut(strings.TrimSuffix(line[:end], "}"), "{")
+		series, value, _ := strings.CutLast(line, " ")
+		metric, labels, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
 		name := fmt.Sprintf(`%s{job="shop",instance=%q,%s}`, metric, instance, labels)
 		if r.series[name] == nil {
 			r.series[name] = make(map[int]string)
 		}
-		r.series[name][r.rounds] = strings.TrimSpace(line[end:])
+		r.series[name][r.rounds] = strings.TrimSpace(value)
 	}
 }
 

@@ -161,7 +161,7 @@ func (n *Node) receive(p *packet) {
 	}
 	n.traceMessages(p.from, opened.Messages)
 	n.traffic.Messages += len(opened.Messages)
-	from := swim.Arrival{Peer: swim.Peer{Addr: s.hosts[p.from].addr}, Authenticated: opened.Sealed}
+	from := swim.Arrival{Addr: s.hosts[p.from].addr, Authenticated: opened.Sealed}
 	if !from.Authenticated { // the replies must not be longer than the packet
 		frame := s.opt.Settings.frame(&s.scratch, false)
 		from.MaxReply, from.Overhead = max(1, len(p.buf)-frame.Overhead()), frame.Overhead()

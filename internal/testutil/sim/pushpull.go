@@ -48,7 +48,7 @@ func (n *Node) Join(with *Node, callback func(ok bool)) {
 // tries again until the deadline.
 func (n *Node) joinBy(with *Node, deadline time.Duration, repetitions int, callback func(ok bool)) {
 	s := n.sim
-	join := swim.PushPull{Peer: swim.Peer{Addr: with.currentHost().addr}, Purpose: swim.Join}
+	join := swim.PushPull{Addr: with.currentHost().addr, Purpose: swim.Join}
 	n.sendRequest(n.machine.Begin(join), func(_ int, err error) {
 		pause := swim.BusyPause(repetitions, s.netRand.Int64N)
 		if err == errBusy && n.without&swim.JoinExchanges == 0 && s.now+pause < deadline {

@@ -16,7 +16,7 @@ import (
 func (s *Sim) replay(sender *Node, targets []*Node) {
 	addr := s.hosts[sender.host].addr
 	ping := wire.Ping{SeqNo: 7, SourceAddr: addr.Addr().AsSlice(), SourcePort: addr.Port(), SourceNode: sender.Name}
-	source := swim.Arrival{Peer: swim.Peer{Addr: addr}, Authenticated: true} // the recorded ping is encrypted with the right key
+	source := swim.Arrival{Addr: addr, Authenticated: true} // the recorded ping is encrypted with the right key
 	s.Every(500*time.Microsecond, func() bool {
 		for _, to := range targets {
 			to.machine.Ping(s.time(), source, &ping, nil)

@@ -168,7 +168,7 @@ func (d *shared) send(m replica.Message) {
 	d.sent[msg[len(replica.Prefix)]]++ // the prefix is followed by the kind of the message
 	d.bytes += len(msg)
 	if !m.Stream && len(msg) <= n.budget(false)-1 { // 1 byte for wire.TypeUser
-		target := swim.Target{Peer: swim.Peer{Name: to, Addr: row.Addr}}
+		target := swim.Target{Name: to, Addr: row.Addr}
 		n.put(&target, [][]byte{append([]byte{byte(wire.TypeUser)}, msg...)})
 		return
 	}

@@ -138,7 +138,7 @@ func possibleFigures() (all []figure) {
 	for _, members := range []int{3, 5, 9, 10, 30} {
 		r := storeRow{members: members}
 		for _, s := range allSenders {
-			all = append(all, steadyCost{writeCost: writeCost{delays: some}}.figures(r, s.name)...)
+			all = append(all, steadyCost{delays: some}.figures(r, s.name)...)
 			for _, length := range outageLengths {
 				all = append(all, recoveryFigures(r, s.name, length, some)...)
 			}
