@@ -157,7 +157,7 @@ var wrongPrograms = map[string]program{
 	"version is not raised":      wrong(lww("same version"), "version that is higher|version must exceed the stored one"),
 	"Forward lacks the value":    wrong(lww("forwards only the key in NotifyMsg"), "What NotifyMsg forwarded lacks", allElse),
 	"merge forwards no value":    wrong(lww("forwards only the key in merge false"), "What MergeRemoteState forwarded lacks", allElse),
-	"one key":                    wrong(lww("one key"), "Give each entry its own key", "under the key `entry`", "forward no copy"),
+	"one key":                    wrong(lww("one key"), "Give each entry its own key|give them different keys", "under the key `entry`", "forward no copy"),
 	"one name in a queue":        wrong(lww("queue", "one key"), "key of its own", "a broadcast's name for the key", mergeFirst),
 	"forwards the message":       wrong(counting("forwards the message"), "replaced a waiting one", "Forward the merged entry"),
 	"queues the message":         wrong(counting("queue", "forwards the message"), "only one was forwarded", "Forward the merged entry"),
