@@ -41,7 +41,7 @@ func Unmarshal(p any, data string) (err error) {
 	v := reflect.ValueOf(p).Elem()
 	_, hasMethod := p.(encoding.BinaryUnmarshaler) // faster than IsBinary, and each Get asks
 	if !hasMethod && v.Kind() != reflect.Pointer || !IsBinary(v.Type()) {
-		return json.Unmarshal([]byte(data), p)
+		return json.Unmarshal(migrate(data, v.Type()), p)
 	}
 	if v.Kind() == reflect.Pointer {
 		v.Set(reflect.New(v.Type().Elem()))

@@ -116,6 +116,41 @@ type rawText struct{ s string }
 func (r rawText) MarshalText() ([]byte, error)  { return []byte(r.s), nil }
 func (r *rawText) UnmarshalText(b []byte) error { r.s = string(b); return nil }
 
+// endpoint has its own MarshalText, and inherits AppendText.
+type endpoint struct {
+	netip.Addr
+	port uint16
+}
+
+func (e endpoint) MarshalText() ([]byte, error) {
+	return netip.AddrPortFrom(e.Addr, e.port).MarshalText()
+}
+
+func (e *endpoint) UnmarshalText(b []byte) error {
+	if both, err := netip.ParseAddrPort(string(b)); err == nil {
+		*e = endpoint{both.Addr(), both.Port()}
+		return nil
+	}
+	return e.Addr.UnmarshalText(b)
+}
+
+// pointedEndpoint has its own MarshalText with a pointer receiver.
+type pointedEndpoint struct{ endpoint }
+
+func (e *pointedEndpoint) MarshalText() ([]byte, error) { return e.endpoint.MarshalText() }
+
+// strictEndpoint needs a port.
+type strictEndpoint struct{ endpoint }
+
+func (*strictEndpoint) UnmarshalText(b []byte) error { return new(netip.AddrPort).UnmarshalText(b) }
+
+// wholeEndpoint has both methods.
+type wholeEndpoint struct{ endpoint }
+
+func (e wholeEndpoint) AppendText(b []byte) ([]byte, error) {
+	return netip.AddrPortFrom(e.Addr, e.port).AppendText(b)
+}
+
 // lower is a key that its method changes.
 type lower string
 
@@ -259,6 +294,11 @@ func TestLossIsRefusedEverywhere(t *testing.T) {
 		{"keys with the same text", "Field", everywhere(in(map[time.Time]int{at: 1, at.In(time.FixedZone("other", 3600)): 1}))},
 		{"not a number", "Field[1]", everywhere(in([]float64{1, math.NaN()}))},
 		{"a channel", "Field", everywhere(in(make(chan int)))},
+		{"an inherited AppendText", "AppendText", everywhere(endpoint{netip.IPv6Loopback(), 80})},
+		{"an inherited AppendText without an address", "AppendText", everywhere(map[int]pointedEndpoint{1: {endpoint{netip.IPv6Loopback(), 80}}})},
+		{"an inherited AppendText that is not decoded", "AppendText", everywhere(strictEndpoint{endpoint{netip.IPv6Loopback(), 80}})},
+		{"a key with an inherited AppendText", "AppendText", everywhere(map[endpoint]int{{netip.IPv6Loopback(), 80}: 1})},
+		{"a number as a key in an interface", "as a string", everywhere(map[any]int{1: 1})},
 		{"a cycle", "Next", everywhere(cycle)},
 		{"an embedded cycle", "Ring", everywhere(ring)},
 		{"a method that panics", "Field", everywhere(in(panicky{}))},
@@ -327,7 +367,10 @@ func TestHarmlessValuesAreAccepted(t *testing.T) {
 	held.Own.mu.Lock()
 	held.Once.Do(func() {})
 	for what, errs := range map[string]map[string]error{
-		"held locks": everywhere(held),
+		"held locks":                      everywhere(held),
+		"an own AppendText":               everywhere(map[wholeEndpoint]wholeEndpoint{{endpoint{netip.IPv6Loopback(), 80}}: {endpoint{netip.IPv6Loopback(), 81}}}),
+		"only inherited texts":            everywhere(map[stamp]struct{ netip.Addr }{{at}: {netip.IPv6Loopback()}}),
+		"strings as keys in an interface": everywhere(map[any]any{"a": 1, "b": []string{"c"}}),
 		"caches": everywhere(struct {
 			hidden
 			memo map[string]int

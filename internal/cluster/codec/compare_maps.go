@@ -8,7 +8,10 @@ import (
 	"unicode/utf8"
 )
 
-var errKeys = errors.New("two keys would come back as one")
+var (
+	errKeys    = errors.New("two keys would come back as one")
+	errKeyType = errors.New("a key in an interface would come back as a string")
+)
 
 func (c *comparison) compareMaps(was, is reflect.Value) error {
 	if was.Len() == 0 {
@@ -16,6 +19,9 @@ func (c *comparison) compareMaps(was, is reflect.Value) error {
 	}
 	if is.Len() == 0 {
 		return errLost
+	}
+	if err := checkKeys(was); err != nil {
+		return err
 	}
 	if was.Type() == is.Type() && was.Len() == is.Len() && isScalar(was.Type().Elem()) && !c.scan.hasBadText(c.data) {
 		return nil // nothing else can happen to such entries
@@ -41,6 +47,25 @@ func (c *comparison) compareMaps(was, is reflect.Value) error {
 	}
 	if is.Len() < was.Len() && !c.mayChange {
 		return errKeys
+	}
+	return nil
+}
+
+// checkKeys returns an error if JSON drops the type of a map's key, or a part of its text.
+func checkKeys(m reflect.Value) error {
+	switch t := m.Type().Key(); {
+	case t.Kind() == reflect.Interface && t.NumMethod() == 0:
+		for key := range m.Seq() {
+			if key.Elem().Kind() != reflect.String {
+				return errKeyType
+			}
+		}
+	case t.Kind() == reflect.Struct && shapeOf(t).mayInheritAppend:
+		for key := range m.Seq() {
+			if err := compareTexts(key); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -102,6 +127,9 @@ func (e *entries) find(key reflect.Value) (reflect.Value, error) {
 func nameOf(key reflect.Value) string {
 	if key.Kind() == reflect.String {
 		return key.String()
+	}
+	if key.Kind() == reflect.Interface && key.Elem().Kind() == reflect.String {
+		return key.Elem().String()
 	}
 	if shapeOf(key.Type()).encodesByValue || !key.CanInt() && !key.CanUint() {
 		if m, ok := key.Interface().(encoding.TextMarshaler); ok {

@@ -5,17 +5,25 @@ package codec
 // of an embedded field, and JSON must keep its output.
 
 import (
+	"bytes"
 	"encoding"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"unicode/utf8"
 )
 
-var errInherited = errors.New(`it would be lost, because the struct has the methods of an embedded field; name the embedded field, or tag the lost one json:"-"`)
+var (
+	errInherited = errors.New(`it would be lost, because the struct has the methods of an embedded field; name the embedded field, or tag the lost one json:"-"`)
+	errAppend    = errors.New("package json calls the AppendText of an embedded field instead of the type's MarshalText; name the embedded field, or give the type its own AppendText")
+)
 
 // compareWithMethods compares a type that has a method for JSON or text.
 func (c *comparison) compareWithMethods(was, is reflect.Value, s *shape) error {
+	if err := checkAppendText(was, s); err != nil {
+		return err
+	}
 	isCalled, isTyped := s.encodesByValue || s.encodes && was.CanAddr(), was.Type() == is.Type()
 	switch {
 	case !isCalled && isTyped && s.decodes:
@@ -36,6 +44,31 @@ func (c *comparison) compareWithMethods(was, is reflect.Value, s *shape) error {
 		return compareInherited(was, is)
 	case s.mayInherit:
 		return checkInherited(was)
+	}
+	return nil
+}
+
+// checkAppendText returns an error if JSON has bypassed the MarshalText of was, whose
+// shape is s.
+func checkAppendText(was reflect.Value, s *shape) error {
+	if !s.mayInheritAppend || !was.CanInterface() {
+		return nil
+	}
+	if _, ok := receiver(was).(json.Marshaler); ok {
+		return nil // neither method for text is called
+	}
+	return compareTexts(was)
+}
+
+// compareTexts returns an error if the two methods for the text of v disagree. The shape
+// of v must have mayInheritAppend.
+func compareTexts(v reflect.Value) error {
+	p := reflect.New(v.Type()) // MarshalText may have a pointer receiver
+	p.Elem().Set(v)
+	m := p.Interface().(textMethods)
+	marshaled, _ := m.MarshalText() // after an error, the texts differ
+	if appended, _ := m.AppendText(nil); !bytes.Equal(appended, marshaled) {
+		return fmt.Errorf("%v: %w", v.Type(), errAppend)
 	}
 	return nil
 }

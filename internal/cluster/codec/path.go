@@ -3,6 +3,7 @@ package codec
 // This file names the part of a value that an error is about.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -63,6 +64,8 @@ func locate(v reflect.Value, err error, depth int) error {
 	s := shapeOf(v.Type())
 	switch kind := v.Kind(); {
 	case depth == 0:
+	case s.mayInheritAppend && !errors.Is(err, errPanic):
+		return cmp.Or(checkAppendText(v, s), err)
 	case s.encodes || s.decodes:
 		return locateEmbedded(v, err)
 	case (kind == reflect.Pointer || kind == reflect.Interface) && !v.IsNil():

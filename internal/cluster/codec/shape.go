@@ -33,6 +33,10 @@ type shape struct {
 	// methods of its own, or has inherited some that omit the other fields.
 	mayInherit bool
 
+	// mayInheritAppend is true if the struct has MarshalText, and embeds a type with
+	// AppendText. Package json prefers an inherited AppendText to an own MarshalText.
+	mayInheritAppend bool
+
 	hasNamesakes bool // two fields have the same name in JSON, also in embedded structs
 }
 
@@ -43,6 +47,8 @@ type field struct {
 	key      string // its name in JSON
 	isInline bool   // an embedded struct, whose fields JSON puts into the outer object
 	isQuoted bool   // it has the option "string"
+
+	isRenamed bool // Go 1.26 stored it under name instead of key: see migrate.go
 }
 
 var shapes sync.Map // reflect.Type to *shape
@@ -60,6 +66,7 @@ func shapeOf(t reflect.Type) *shape {
 	if t.Kind() == reflect.Struct && !isLock(t) {
 		s.fields, s.isOpaque = dataFields(t)
 		s.mayInherit = mayInherit(t, nil)
+		s.mayInheritAppend = mayInheritAppend(t)
 		keys := keysOf(t)
 		slices.Sort(keys)
 		s.hasNamesakes = len(slices.Compact(keys)) < len(keys)
@@ -112,12 +119,17 @@ func dataFields(t reflect.Type) (fields []field, isOpaque bool) {
 // newField describes a field of the struct t.
 func newField(t reflect.Type, f reflect.StructField) field {
 	tag := strings.Split(f.Tag.Get("json"), ",")
+	key, hasOddTag := cmp.Or(tag[0], f.Name), f.IsExported() && wasIgnored(tag[0])
+	if hasOddTag {
+		key = askKey(f.Name, tag[0])
+	}
 	return field{
-		index:    f.Index[0],
-		name:     f.Name,
-		key:      cmp.Or(tag[0], f.Name),
-		isInline: f.Anonymous && tag[0] == "" && pointee(f.Type).Kind() == reflect.Struct && !embeds(pointee(f.Type), t),
-		isQuoted: slices.Contains(tag[1:], "string"),
+		index:     f.Index[0],
+		name:      f.Name,
+		key:       key,
+		isRenamed: hasOddTag && key != f.Name,
+		isInline:  f.Anonymous && tag[0] == "" && pointee(f.Type).Kind() == reflect.Struct && !embeds(pointee(f.Type), t),
+		isQuoted:  slices.Contains(tag[1:], "string"),
 	}
 }
 
@@ -181,6 +193,18 @@ func mayInherit(t reflect.Type, outer []reflect.Type) bool {
 		}
 	}
 	return false
+}
+
+// textMethods are the two methods that return a value's text.
+type textMethods interface {
+	encoding.TextMarshaler
+	encoding.TextAppender
+}
+
+func mayInheritAppend(t reflect.Type) bool {
+	return implements[textMethods](reflect.PointerTo(t)) && slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+		return f.Anonymous && (implements[encoding.TextAppender](f.Type) || implements[encoding.TextAppender](reflect.PointerTo(f.Type)))
+	})
 }
 
 // hasData reports whether a value has any data. It follows no pointers: one that is
