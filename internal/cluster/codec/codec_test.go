@@ -298,6 +298,8 @@ func TestLossIsRefusedEverywhere(t *testing.T) {
 		{"an inherited AppendText without an address", "AppendText", everywhere(map[int]pointedEndpoint{1: {endpoint{netip.IPv6Loopback(), 80}}})},
 		{"an inherited AppendText that is not decoded", "AppendText", everywhere(strictEndpoint{endpoint{netip.IPv6Loopback(), 80}})},
 		{"a key with an inherited AppendText", "AppendText", everywhere(map[endpoint]int{{netip.IPv6Loopback(), 80}: 1})},
+		{"a pointer to such a key", "AppendText", everywhere(map[*endpoint]int{{netip.IPv6Loopback(), 80}: 1})},
+		{"a named string as a key in an interface", "as a string", everywhere(map[any]int{redacted("a"): 1})},
 		{"a number as a key in an interface", "as a string", everywhere(map[any]int{1: 1})},
 		{"a cycle", "Next", everywhere(cycle)},
 		{"an embedded cycle", "Ring", everywhere(ring)},
@@ -431,5 +433,26 @@ func TestHarmlessValuesAreAccepted(t *testing.T) {
 				t.Errorf("%s (%s): %v", what, where, err)
 			}
 		}
+	}
+}
+
+// lockedEndpoint notices if a method is called on a copy, whose lock nobody would release.
+type lockedEndpoint struct {
+	netip.Addr
+	self *lockedEndpoint
+}
+
+func (e *lockedEndpoint) MarshalText() ([]byte, error) {
+	if e != e.self {
+		panic("the value was copied")
+	}
+	return e.Addr.MarshalText()
+}
+
+func TestValueBehindPointerIsNotCopied(t *testing.T) {
+	e := &lockedEndpoint{Addr: netip.IPv6Loopback()}
+	e.self = e
+	if err := marshal(in(e)); err != nil {
+		t.Error(err)
 	}
 }

@@ -56,12 +56,15 @@ func checkKeys(m reflect.Value) error {
 	switch t := m.Type().Key(); {
 	case t.Kind() == reflect.Interface && t.NumMethod() == 0:
 		for key := range m.Seq() {
-			if key.Elem().Kind() != reflect.String {
+			if _, ok := key.Interface().(string); !ok {
 				return errKeyType
 			}
 		}
-	case t.Kind() == reflect.Struct && shapeOf(t).mayInheritAppend:
+	case pointee(t).Kind() == reflect.Struct && shapeOf(pointee(t)).mayInheritAppend:
 		for key := range m.Seq() {
+			if key = reflect.Indirect(key); !key.IsValid() {
+				continue
+			}
 			if err := compareTexts(key); err != nil {
 				return err
 			}

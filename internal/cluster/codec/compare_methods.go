@@ -63,9 +63,12 @@ func checkAppendText(was reflect.Value, s *shape) error {
 // compareTexts returns an error if the two methods for the text of v disagree. The shape
 // of v must have mayInheritAppend.
 func compareTexts(v reflect.Value) error {
-	p := reflect.New(v.Type()) // MarshalText may have a pointer receiver
-	p.Elem().Set(v)
-	m := p.Interface().(textMethods)
+	if !v.CanAddr() { // MarshalText may need an address; a value that has one may hold a lock, and is not copied
+		copied := reflect.New(v.Type()).Elem()
+		copied.Set(v)
+		v = copied
+	}
+	m := v.Addr().Interface().(textMethods)
 	marshaled, _ := m.MarshalText() // after an error, the texts differ
 	if appended, _ := m.AppendText(nil); !bytes.Equal(appended, marshaled) {
 		return fmt.Errorf("%v: %w", v.Type(), errAppend)

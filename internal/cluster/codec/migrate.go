@@ -34,7 +34,8 @@ func askKey(fieldName, tagName string) string {
 
 // migrate returns data with the current names of the fields of t.
 func migrate(data string, t reflect.Type) []byte {
-	if hasRenamedField(t) && json.Valid([]byte(data)) {
+	isInData := func(key string) bool { return strings.Contains(data, key) }
+	if slices.ContainsFunc(formerKeysOf(t), isInData) && json.Valid([]byte(data)) {
 		if tree := parse(data); addKeys(tree, t) {
 			migrated, _ := json.Marshal(tree) // it was parsed from JSON
 			return migrated
@@ -43,31 +44,34 @@ func migrate(data string, t reflect.Type) []byte {
 	return []byte(data)
 }
 
-var renamedTypes sync.Map // reflect.Type to the result of hasRenamedField
+var formerKeys sync.Map // reflect.Type to the result of formerKeysOf
 
-// hasRenamedField reports whether t contains, at any depth, a field that Go 1.26 stored
-// under another name.
-func hasRenamedField(t reflect.Type) bool {
-	has, ok := renamedTypes.Load(t)
+// formerKeysOf returns the former names of the renamed fields at any depth of t, in quotes.
+func formerKeysOf(t reflect.Type) []string {
+	keys, ok := formerKeys.Load(t)
 	if !ok {
-		has = findsRenamedField(t, make(map[reflect.Type]bool))
-		renamedTypes.Store(t, has)
+		keys = findFormerKeys(t, make(map[reflect.Type]bool))
+		formerKeys.Store(t, keys)
 	}
-	return has.(bool)
+	return keys.([]string)
 }
 
-func findsRenamedField(t reflect.Type, seen map[reflect.Type]bool) bool {
+func findFormerKeys(t reflect.Type, seen map[reflect.Type]bool) (keys []string) {
 	if seen[t] {
-		return false
+		return nil
 	}
 	seen[t] = true
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return findsRenamedField(t.Elem(), seen)
+		return findFormerKeys(t.Elem(), seen)
 	}
-	return slices.ContainsFunc(shapeOf(t).fields, func(f field) bool {
-		return f.isRenamed || findsRenamedField(t.Field(f.index).Type, seen)
-	})
+	for _, f := range shapeOf(t).fields {
+		if f.isRenamed {
+			keys = append(keys, `"`+f.name+`"`)
+		}
+		keys = append(keys, findFormerKeys(t.Field(f.index).Type, seen)...)
+	}
+	return keys
 }
 
 // addKeys gives each renamed field in tree its current name, too, and reports whether
@@ -87,7 +91,7 @@ func addKeys(tree any, t reflect.Type) (hasAdded bool) {
 			hasAdded = addKeys(value, t.Elem()) || hasAdded
 		}
 	case reflect.Struct:
-		return object != nil && addFieldKeys(object, t, keysOf(t))
+		return object != nil && addFieldKeys(object, t, shapeOf(t).keys)
 	}
 	return hasAdded
 }

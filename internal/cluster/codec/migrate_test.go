@@ -61,3 +61,15 @@ func TestMigrationChangesNothingElse(t *testing.T) {
 		}
 	}
 }
+
+func TestCurrentValuesAreNotMigrated(t *testing.T) {
+	type plainReading struct {
+		Degrees int64 `json:"C"`
+	}
+	allocs := func(p any, data string) float64 {
+		return testing.AllocsPerRun(100, func() { _ = codec.Unmarshal(p, data) })
+	}
+	if odd, plain := allocs(new(reading), `{"°C":2}`), allocs(new(plainReading), `{"C":2}`); odd > plain+2 {
+		t.Errorf("decoding takes %v allocations, and %v with a plain tag", odd, plain)
+	}
+}

@@ -37,7 +37,8 @@ type shape struct {
 	// AppendText. Package json prefers an inherited AppendText to an own MarshalText.
 	mayInheritAppend bool
 
-	hasNamesakes bool // two fields have the same name in JSON, also in embedded structs
+	keys         []string // the names of the fields in JSON, also in embedded structs
+	hasNamesakes bool     // two fields have the same one
 }
 
 // field is a field of a struct.
@@ -69,7 +70,8 @@ func shapeOf(t reflect.Type) *shape {
 		s.mayInheritAppend = mayInheritAppend(t)
 		keys := keysOf(t)
 		slices.Sort(keys)
-		s.hasNamesakes = len(slices.Compact(keys)) < len(keys)
+		s.keys = slices.Compact(keys)
+		s.hasNamesakes = len(s.keys) < len(keys)
 	}
 	shapes.Store(t, s)
 	return s
