@@ -288,6 +288,10 @@ func TestLossIsRefusedEverywhere(t *testing.T) {
 		}{money{0, "EUR"}})},
 		{"an invalid string", "Field", everywhere(in("a\xff"))},
 		{"the same with a decoder", "Host", everywhere(config{Host: "a\xff"})},
+		{"the same in a field that JSON names -", "Minus", everywhere(struct {
+			Minus string `json:"-,"` //lint:ignore SA5008 unlike "-", this tag keeps the field
+			Plus  int
+		}{"a\xff", 1})},
 		{"an invalid key", "Field", everywhere(in(map[string]int{"a\xff": 0}))},
 		{"invalid text", "Field", everywhere(in(rawText{"a\xff"}))},
 		{"the same as a key", "Field", everywhere(in(map[rawText]int{{"a\xff"}: 1}))},
