@@ -144,6 +144,25 @@ type strictEndpoint struct{ endpoint }
 
 func (*strictEndpoint) UnmarshalText(b []byte) error { return new(netip.AddrPort).UnmarshalText(b) }
 
+// pattern and level have methods that panic for the zero value, which route omits.
+type (
+	pattern struct{ *regexp.Regexp }
+	level   int
+	route   struct {
+		Match pattern `json:",omitzero"`
+		Level level   `json:",omitempty"`
+		Path  string
+		Share float64
+	}
+)
+
+func (p *pattern) UnmarshalText(b []byte) (err error) {
+	p.Regexp, err = regexp.Compile(string(b))
+	return err
+}
+
+func (l level) MarshalText() ([]byte, error) { return []byte([]string{"low", "high"}[l-1]), nil }
+
 // wholeEndpoint has both methods.
 type wholeEndpoint struct{ endpoint }
 
@@ -298,6 +317,10 @@ func TestLossIsRefusedEverywhere(t *testing.T) {
 		{"keys with the same text", "Field", everywhere(in(map[time.Time]int{at: 1, at.In(time.FixedZone("other", 3600)): 1}))},
 		{"not a number", "Field[1]", everywhere(in([]float64{1, math.NaN()}))},
 		{"a channel", "Field", everywhere(in(make(chan int)))},
+		{"an unused channel", "Done", everywhere(struct {
+			Done chan int `json:",omitempty"`
+		}{})},
+		{"NaN beside omitted fields", "Share", everywhere(route{Share: math.NaN()})},
 		{"an inherited AppendText", "AppendText", everywhere(endpoint{netip.IPv6Loopback(), 80})},
 		{"an inherited AppendText without an address", "AppendText", everywhere(map[int]pointedEndpoint{1: {endpoint{netip.IPv6Loopback(), 80}}})},
 		{"an inherited AppendText that is not decoded", "AppendText", everywhere(strictEndpoint{endpoint{netip.IPv6Loopback(), 80}})},
@@ -409,6 +432,8 @@ func TestHarmlessValuesAreAccepted(t *testing.T) {
 			User  `json:"user"`
 			Lower string `json:"dash"`
 		}{1, math.MaxUint64, "a", User{ID: "u7"}, "b"}),
+		"zeros that would panic": everywhere(route{Path: "/"}),
+		"the same beside U+FFFD": everywhere(route{Path: "\ufffd"}),
 		"own JSON":               everywhere(ownJSON{at, []string{"ann"}}),
 		"the same, empty":        everywhere(ownJSON{at, []string{}}),
 		"a method that rounds":   everywhere([]celsius{21.456, 0.001}),

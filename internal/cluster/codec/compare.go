@@ -178,6 +178,9 @@ func compareOpaque(was, is reflect.Value, s *shape) error {
 
 // compareField compares the field was with the same field in outer, the struct's copy.
 func (c *comparison) compareField(was, outer reflect.Value, f field) error {
+	if f.isOmitted(was) {
+		return nil
+	}
 	is := outer
 	switch {
 	case outer.Kind() == reflect.Struct:

@@ -74,6 +74,9 @@ func locate(v reflect.Value, err error, depth int) error {
 		}
 	case kind == reflect.Struct && !s.isOpaque:
 		for _, f := range s.fields {
+			if f.isOmitted(v.Field(f.index)) {
+				continue
+			}
 			if inner := failureOf(v.Field(f.index), depth-1); inner != nil {
 				return inField(f.name, inner)
 			}

@@ -49,8 +49,13 @@ type field struct {
 	isInline bool   // an embedded struct, whose fields JSON puts into the outer object
 	isQuoted bool   // it has the option "string"
 
+	omitsZero bool // JSON leaves out the zero value
 	isRenamed bool // Go 1.26 stored it under name instead of key: see migrate.go
 }
+
+// isOmitted reports whether v, the field's value, is a zero that JSON leaves out. Its
+// methods must not be called, because they may fail or panic for that value.
+func (f field) isOmitted(v reflect.Value) bool { return f.omitsZero && v.IsZero() }
 
 var shapes sync.Map // reflect.Type to *shape
 
@@ -132,7 +137,13 @@ func newField(t reflect.Type, f reflect.StructField) field {
 		isRenamed: hasOddTag && key != f.Name,
 		isInline:  f.Anonymous && tag[0] == "" && pointee(f.Type).Kind() == reflect.Struct && !embeds(pointee(f.Type), t),
 		isQuoted:  slices.Contains(tag[1:], "string"),
+		omitsZero: slices.Contains(tag[1:], "omitzero") || slices.Contains(tag[1:], "omitempty") && isEmptyIfZero(f.Type),
 	}
+}
+
+// isEmptyIfZero reports whether the option omitempty omits the zero value of t.
+func isEmptyIfZero(t reflect.Type) bool {
+	return !slices.Contains([]reflect.Kind{reflect.Struct, reflect.Array, reflect.Chan, reflect.Func}, t.Kind())
 }
 
 // keysOf returns the names in JSON of a struct's fields, and of those that it embeds.
