@@ -4,7 +4,8 @@ package statesync
 //
 // A seed takes its snapshot before the members know the newcomer. A broadcast in
 // between is in neither, because gossip spreads it within milliseconds. So a
-// newcomer pulls the application's state once more, when the members know it.
+// newcomer pulls the application's state once more, when the members know it. That
+// takes longer if they list a failed process with its name at another address.
 //
 // The pull is a push/pull with an empty request, so every node answers it. With
 // members in the request, a seed that has just restarted would be ready without a
@@ -34,6 +35,9 @@ const (
 	// maxQuickJoin is the longest exchange that is repeated. A longer one may
 	// have filled a slow link, which other joins need, too.
 	maxQuickJoin = 2 * time.Second
+	// maxTakeover is twice the time in which members with DefaultWANConfig admit
+	// a process that has the name of a silent one.
+	maxTakeover = 10 * time.Second
 	// maxCatchUpTries is the number of members that may be asked. In a rolling
 	// deploy, the seed may be the next one to leave.
 	maxCatchUpTries = 3
@@ -41,12 +45,13 @@ const (
 
 // A snapshot describes the application's state that a join has brought.
 type snapshot struct {
-	from         swim.Peer    // zero if the other node has begun the join
-	call         *stream.Call // the stream of that join, if it is still open
-	isAdvertised bool         // from is that node's address in the member table
-	hasData      bool         // it is not empty
-	isHolder     bool         // it is the cluster's state, and not that of another new node
-	isQuick      bool         // the exchange has left room for another one
+	from           swim.Peer    // zero if the other node has begun the join
+	call           *stream.Call // the stream of that join, if it is still open
+	isAdvertised   bool         // from is that node's address in the member table
+	hasData        bool         // it is not empty
+	isHolder       bool         // it is the cluster's state, and not that of another new node
+	isQuick        bool         // the exchange has left room for another one
+	hasPredecessor bool         // the members admit this node late: see swim/takeover.go
 }
 
 // release lets the source of the snapshot exit.
@@ -108,6 +113,13 @@ func (c *catchUp) mayNeedSource(s snapshot) bool {
 	return s.isHolder && s.hasData && s.isQuick && c.best.call == nil
 }
 
+// hasPredecessor reports whether the source of the best snapshot admits this node late.
+func (c *catchUp) hasPredecessor() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.best.hasPredecessor
+}
+
 // take returns the best snapshot, and forgets all.
 func (c *catchUp) take() (best snapshot) {
 	c.mu.Lock()
@@ -132,6 +144,9 @@ func (s *Syncer) scheduleCatchUp(got snapshot, isNewcomer bool) {
 // but the other members may be as new as this node. So both are asked then.
 func (s *Syncer) runCatchUp() {
 	isDue := s.awaitJoins()
+	if isDue && s.catchUp.hasPredecessor() {
+		isDue = s.awaitAdmission()
+	}
 	best := s.catchUp.take()
 	defer best.release()
 	if !isDue || !best.isQuick {
@@ -162,6 +177,26 @@ func (s *Syncer) awaitJoins() bool {
 		areSilent := s.line.moved.Load() == moved && waited >= maxQuickJoin
 		if haveEnded || areSilent {
 			return true
+		}
+	}
+}
+
+// awaitAdmission waits until a member has pinged this node, which ends a takeover, or
+// for maxTakeover. It returns false if the node shuts down. No catchUpDelay follows:
+// the node is ready then, so a deploy may stop the members that have the writes.
+func (s *Syncer) awaitAdmission() bool {
+	timeout := time.After(maxTakeover)
+	for {
+		isJoining, changed := s.Readiness.IsJoining()
+		if !isJoining {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			return true
+		case <-s.Tasks.Closed():
+			return false
 		}
 	}
 }

@@ -130,6 +130,8 @@ func (r *testReadiness) Answer() readiness.Answer {
 	return r.machine.Answer(time.Now())
 }
 
+func (r *testReadiness) IsJoining() (bool, <-chan struct{}) { return false, nil }
+
 func (r *testReadiness) say(a readiness.Answer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -17,6 +17,9 @@ type Readiness interface {
 	Inform(f func(m *readiness.Machine, now time.Time))
 	// Answer returns readiness.Machine.Answer.
 	Answer() readiness.Answer
+	// IsJoining reports whether the node's state is readiness.Joining. changed is
+	// closed when that may have changed.
+	IsJoining() (_ bool, changed <-chan struct{})
 }
 
 // A transfer follows the application's state in one push/pull. It is nil for one
