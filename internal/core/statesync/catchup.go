@@ -4,8 +4,10 @@ package statesync
 //
 // A seed takes its snapshot before the members know the newcomer. A broadcast in
 // between is in neither, because gossip spreads it within milliseconds. So a
-// newcomer pulls the application's state once more, when the members know it. That
-// takes longer if they list a failed process with its name at another address.
+// newcomer pulls the application's state once more, when the members know it. If
+// they list a failed process with its name at another address, they admit it only
+// later, and it pulls again then. It still needs the first pull, because the members
+// may stop before they admit it.
 //
 // The pull is a push/pull with an empty request, so every node answers it. With
 // members in the request, a seed that has just restarted would be ready without a
@@ -113,13 +115,6 @@ func (c *catchUp) mayNeedSource(s snapshot) bool {
 	return s.isHolder && s.hasData && s.isQuick && c.best.call == nil
 }
 
-// hasPredecessor reports whether the source of the best snapshot admits this node late.
-func (c *catchUp) hasPredecessor() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.best.hasPredecessor
-}
-
 // take returns the best snapshot, and forgets all.
 func (c *catchUp) take() (best snapshot) {
 	c.mu.Lock()
@@ -140,18 +135,24 @@ func (s *Syncer) scheduleCatchUp(got snapshot, isNewcomer bool) {
 	}
 }
 
-// runCatchUp does the pull when it is due. A seed that has left lacks later writes,
-// but the other members may be as new as this node. So both are asked then.
+// runCatchUp does the pull when it is due.
 func (s *Syncer) runCatchUp() {
 	isDue := s.awaitJoins()
-	if isDue && s.catchUp.hasPredecessor() {
-		isDue = s.awaitAdmission()
-	}
 	best := s.catchUp.take()
 	defer best.release()
 	if !isDue || !best.isQuick {
 		return
 	}
+	isJoining, _ := s.Readiness.IsJoining()
+	s.pullSince(best)
+	if best.hasPredecessor && isJoining && s.awaitAdmission() {
+		s.pullSince(best)
+	}
+}
+
+// pullSince fetches the writes that a snapshot lacks. A seed that has left lacks later
+// writes, but the other members may be as new as this node. So both are asked then.
+func (s *Syncer) pullSince(best snapshot) {
 	members := s.catchUpSources(best.from)
 	seedIsGone := len(members) == 0 || best.isAdvertised && members[0].Addr != best.from.Addr
 	if seedIsGone && best.call != nil {
@@ -181,8 +182,8 @@ func (s *Syncer) awaitJoins() bool {
 	}
 }
 
-// awaitAdmission waits until a member has pinged this node, which ends a takeover, or
-// for maxTakeover. It returns false if the node shuts down. No catchUpDelay follows:
+// awaitAdmission waits until a member has pinged this node, which ends a takeover. It
+// returns false after maxTakeover, or if the node shuts down. No catchUpDelay follows:
 // the node is ready then, so a deploy may stop the members that have the writes.
 func (s *Syncer) awaitAdmission() bool {
 	timeout := time.After(maxTakeover)
@@ -194,7 +195,7 @@ func (s *Syncer) awaitAdmission() bool {
 		select {
 		case <-changed:
 		case <-timeout:
-			return true
+			return false
 		case <-s.Tasks.Closed():
 			return false
 		}

@@ -2,6 +2,7 @@ package outboxtest
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -9,14 +10,34 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
-// replace starts member i at a new address, and calls join. Two other members write
-// until it is ready.
-func (c *cluster) replace(i int, join func(s *store, host string)) (writes []write) {
-	host := c.stores[i].name + "-new"
+// growAndCrash starts three members with a state, and lets m00 fail.
+func (c *cluster) growAndCrash(isHostLost bool) {
+	c.setup = func(_ int, conf *memberlist.Config, s *store) {
+		conf.PushPullInterval = onlyRepairs
+		s.load(1, small)
+	}
+	c.grow(3)
+	if isHostLost {
+		c.Partition([]string{"m00"})
+	}
+	c.Crash("m00")
+	_ = c.stores[0].node.Shutdown()
+	time.Sleep(10 * time.Second)
+}
+
+// createElsewhere starts member i on a new host, without a state.
+func (c *cluster) createElsewhere(i int) (s *store, host string) {
+	host = c.stores[i].name + "-new"
 	c.setup = func(_ int, conf *memberlist.Config, _ *store) {
 		conf.Transport, conf.PushPullInterval = c.Transport(host), onlyRepairs
 	}
-	s := c.create(i)
+	return c.create(i), host
+}
+
+// replace starts member i on a new host, and calls join. Two other members write until
+// it is ready.
+func (c *cluster) replace(i int, join func(s *store, host string)) (writes []write) {
+	s, host := c.createElsewhere(i)
 	join(s, host)
 	for s.node.CheckReady() != nil {
 		for _, writer := range c.without(s)[:2] {
@@ -43,18 +64,7 @@ func TestDeployAfterCrashLosesNoWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			play(t, func(c *cluster) {
 				c.preset = test.preset
-				c.setup = func(_ int, conf *memberlist.Config, s *store) {
-					conf.PushPullInterval = onlyRepairs
-					s.load(1, small)
-				}
-				c.grow(3)
-				if test.isHostLost {
-					c.Partition([]string{"m00"})
-				}
-				c.Crash("m00")
-				_ = c.stores[0].node.Shutdown()
-				time.Sleep(10 * time.Second)
-
+				c.growAndCrash(test.isHostLost)
 				writes := c.replace(0, func(s *store, host string) {
 					if test.isJoined {
 						c.join(c.stores[1], host)
@@ -70,4 +80,22 @@ func TestDeployAfterCrashLosesNoWrite(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The replacement must not postpone its pull until the members admit it.
+func TestMembersLeaveBeforeAdmission(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.preset = testbed.WANPreset // the admission takes 5 s
+		c.growAndCrash(false)
+		s, _ := c.createElsewhere(0)
+		c.join(s, "m01")
+		writes := c.put(c.stores[2], 1, small)
+		time.Sleep(100 * time.Millisecond)
+		var leaves sync.WaitGroup
+		for _, member := range c.without(s) {
+			leaves.Go(func() { c.leave(member) })
+		}
+		leaves.Wait()
+		c.wantWithin(3*time.Second, writes, []*store{s})
+	})
 }
