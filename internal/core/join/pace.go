@@ -72,7 +72,7 @@ type facts struct {
 // seedFacts is what the latest attempts have shown about the seeds of a source.
 type seedFacts struct {
 	addresses  int  // number of their addresses
-	missing    bool // a seed is invalid or leads to no node, or the source fails
+	missing    bool // a seed is invalid or leads to no node, the source fails, or the node waits for a part of it
 	awaited    bool // a seed that has or had an address leads to no node
 	restarting bool // the member at such a seed has gone less than restartTime ago
 	foreign    bool // a node at a seed refuses this one

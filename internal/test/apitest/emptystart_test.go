@@ -213,6 +213,24 @@ func TestNewNodesWaitForTheirCluster(t *testing.T) {
 	})
 }
 
+// Run promises pauses of about 30 seconds while a source fails.
+func TestWaitingNodeRetriesFailedPartOfSource(t *testing.T) {
+	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+		var calls atomic.Int64
+		registry := func(ctx context.Context) ([]string, error) {
+			calls.Add(1)
+			return failingSource(ctx)
+		}
+		keepers := []*keeper{start(b, "a", discover.Merge(b.seeds("a", "b"), registry)), start(b, "b", discover.Merge(b.seeds("a", "b"), failingSource))}
+		b.wantNoStart(keepers...)
+		calls.Store(0)
+		b.wantNoStart(keepers...)
+		if n := calls.Load(); n < 5 {
+			b.t.Errorf("the failing source was called %d times in four minutes, want at least 5", n)
+		}
+	})
+}
+
 func TestWaitForClusterIsVisible(t *testing.T) {
 	behindObstacles(t, func(b *bootstrap, start func(string) *keeper, culprit string, _ func()) {
 		k := start("a")
