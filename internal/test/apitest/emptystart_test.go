@@ -213,6 +213,70 @@ func TestNewNodesWaitForTheirCluster(t *testing.T) {
 	})
 }
 
+// A sole seed takes writes before it is ready, so it says that it lacks the state. If it
+// learns of members that it cannot reach, all found their cluster together after the outage.
+func TestJointFoundersGetWritesOfSoleSeed(t *testing.T) {
+	for _, outage := range []time.Duration{3 * time.Second, 11 * time.Second, 4 * time.Minute} {
+		inBootstrap(t, func(b *bootstrap) {
+			gateway := b.Create(b.LANConfig("gateway"))
+			b.setLinks(memberlisttest.Conditions{Cut: true}, "old", "a", "b")
+			seeds := b.seeds("gateway", "old")
+			keepers := []*keeper{startMapKeeper(b, "a", seeds), startMapKeeper(b, "b", seeds)}
+			time.Sleep(time.Second)
+			old := startMapKeeper(b, "old", discover.Static())
+			b.wantStart(old, time.Second)
+			old.put()
+			b.Join(gateway, "old")
+			time.Sleep(outage)
+			b.setLinks(memberlisttest.Conditions{Latency: 20 * time.Millisecond}, "old", "a", "b")
+			for _, k := range keepers {
+				if b.wantStart(k, 30*time.Second); !k.has() {
+					b.t.Errorf("after an outage of %v, %s has started without the value", outage, k.list.LocalNode())
+				}
+			}
+		})
+	}
+}
+
+// The state of a member without maps does not show who has maps. The time in which
+// the node has waited for a silent seed does not count against that seed.
+func TestMapsAreAwaitedAfterStateOfOtherProgram(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		old := startMapKeeper(b, "old", discover.Static())
+		b.wantStart(old, time.Second)
+		old.put()
+		b.wantStart(startDelegateKeeper(b, "other", b.seeds("old")), 15*time.Second)
+		b.setLinks(memberlisttest.Conditions{Cut: true}, "old", "a", "b")
+		time.AfterFunc(15*time.Second, func() { b.setLinks(memberlisttest.Conditions{}, "old", "a", "b") })
+		seeds := b.seeds("old", "other")
+		for _, k := range []*keeper{startMapKeeper(b, "a", seeds), startMapKeeper(b, "b", seeds)} {
+			if b.wantStart(k, 30*time.Second); !k.has() {
+				b.t.Errorf("%s has started without the value", k.list.LocalNode())
+			}
+		}
+	})
+}
+
+// A strict first start takes ten seconds. A member that shares no data is awaited as
+// long, and at the same time.
+func TestPlainMemberIsAwaitedOnce(t *testing.T) {
+	for _, refusal := range []time.Duration{0, time.Second} {
+		inBootstrap(t, func(b *bootstrap) {
+			seeds := b.seeds("a", "b")
+			keepers := []*keeper{startMapKeeper(b, "a", seeds, strictly), startMapKeeper(b, "b", seeds, strictly), startMapKeeper(b, "c", seeds, strictly)}
+			time.Sleep(time.Second)
+			b.Join(b.Create(b.LANConfig("plain")), "a")
+			b.setLinks(memberlisttest.Conditions{Refuse: 1}, "plain", "b", "c")
+			time.Sleep(refusal)
+			b.setLinks(memberlisttest.Conditions{}, "plain", "b", "c")
+			time.Sleep(12*time.Second - refusal)
+			for _, k := range keepers {
+				b.wantStart(k, time.Millisecond)
+			}
+		})
+	}
+}
+
 // Run promises pauses of about 30 seconds while a source fails.
 func TestWaitingNodeRetriesFailedPartOfSource(t *testing.T) {
 	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
