@@ -216,22 +216,32 @@ func TestNewNodesWaitForTheirCluster(t *testing.T) {
 // A sole seed takes writes before it is ready, so it says that it lacks the state. If it
 // learns of members that it cannot reach, all found their cluster together after the outage.
 func TestJointFoundersGetWritesOfSoleSeed(t *testing.T) {
-	for _, outage := range []time.Duration{3 * time.Second, 11 * time.Second, 4 * time.Minute} {
+	for _, c := range []struct {
+		outage time.Duration
+		hosts  []string
+	}{
+		{3 * time.Second, []string{"a", "b"}},
+		{11 * time.Second, []string{"a", "b"}},
+		{4 * time.Minute, []string{"a", "b"}},
+		{11 * time.Second, []string{"a"}}, // it knows no other member with maps
+	} {
 		inBootstrap(t, func(b *bootstrap) {
 			gateway := b.Create(b.LANConfig("gateway"))
-			b.setLinks(memberlisttest.Conditions{Cut: true}, "old", "a", "b")
-			seeds := b.seeds("gateway", "old")
-			keepers := []*keeper{startMapKeeper(b, "a", seeds), startMapKeeper(b, "b", seeds)}
+			b.setLinks(memberlisttest.Conditions{Cut: true}, "old", c.hosts...)
+			var keepers []*keeper
+			for _, host := range c.hosts {
+				keepers = append(keepers, startMapKeeper(b, host, b.seeds("gateway", "old")))
+			}
 			time.Sleep(time.Second)
 			old := startMapKeeper(b, "old", discover.Static())
 			b.wantStart(old, time.Second)
 			old.put()
 			b.Join(gateway, "old")
-			time.Sleep(outage)
-			b.setLinks(memberlisttest.Conditions{Latency: 20 * time.Millisecond}, "old", "a", "b")
+			time.Sleep(c.outage)
+			b.setLinks(memberlisttest.Conditions{Latency: 20 * time.Millisecond}, "old", c.hosts...)
 			for _, k := range keepers {
 				if b.wantStart(k, 30*time.Second); !k.has() {
-					b.t.Errorf("after an outage of %v, %s has started without the value", outage, k.list.LocalNode())
+					b.t.Errorf("after an outage of %v, %s has started without the value", c.outage, k.list.LocalNode())
 				}
 			}
 		})
@@ -253,6 +263,16 @@ func TestMapsAreAwaitedAfterStateOfOtherProgram(t *testing.T) {
 			if b.wantStart(k, 30*time.Second); !k.has() {
 				b.t.Errorf("%s has started without the value", k.list.LocalNode())
 			}
+		}
+	})
+}
+
+// The first nodes with maps cannot tell the other members from silent ones with maps.
+func TestFirstMapsStartAfterStateOfOtherProgram(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		b.wantStart(startDelegateKeeper(b, "other", discover.Static()), 15*time.Second)
+		for _, k := range []*keeper{startMapKeeper(b, "a", b.seeds("other")), startMapKeeper(b, "b", b.seeds("other"))} {
+			b.wantStart(k, 11*time.Second)
 		}
 	})
 }
