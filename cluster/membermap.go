@@ -47,7 +47,9 @@ func (m *MemberMap[T]) Lookup(member string) (v T, ok bool, err error) {
 func (m *MemberMap[T]) Len() int { return m.len() }
 
 // All returns a snapshot of the values of all members.
-func (m *MemberMap[T]) All() iter.Seq2[string, T] { return decodeEach[T](&m.handle, m.snapshot("")) }
+func (m *MemberMap[T]) All() iter.Seq2[string, T] {
+	return decodeEach[T](&m.handle, m.snapshot(m.space.ScanAll()))
+}
 
 // Watch returns the current values and then all changes, like Map.Watch. The
 // key of a Change is the name of the member.

@@ -230,7 +230,7 @@ func TestDependencies(t *testing.T) {
 		"github.com/hashicorp/go-msgpack/v2/codec": {[]string{"internal/core/wire/"}, "package wire encodes messages"},
 		"github.com/miekg/dns":                     {[]string{"internal/core/join/resolvconf.go"}, "only one file depends on it, so that it can be replaced"},
 		"github.com/klauspost/compress/s2":         {[]string{"internal/core/wire/"}, "package wire encodes messages"},
-		"github.com/google/btree":                  {[]string{"internal/core/gossip/"}, "package gossip orders broadcasts"},
+		"github.com/google/btree":                  {[]string{"internal/core/gossip/", "internal/cluster/entries/index.go"}, "package gossip orders broadcasts, and package entries keys"},
 		"github.com/hashicorp/memberlist":          {nil, "this is an independent implementation; only dev/compare may use it"},
 	}
 	for _, rule := range allowed {

@@ -24,8 +24,8 @@ const (
 	// MaxKey bytes.
 	MaxWriter = 512
 	// Overhead is the memory that an entry takes in addition to its key and
-	// value, in bytes. It is rounded up: a test of package replica checks it
-	// against the heap.
+	// value, in bytes, without indexOverhead. It is rounded up: a test of package
+	// replica checks it against the heap.
 	Overhead = 160
 )
 
@@ -50,7 +50,8 @@ type Entry struct {
 	memo     any   // the decoded value, or nil
 }
 
-// Size returns the memory that the entry takes, in bytes. e may be nil.
+// Size returns the memory of the entry itself, in bytes: a Store counts
+// Map.SizeOf. e may be nil.
 func (e *Entry) Size() int {
 	if e == nil {
 		return 0

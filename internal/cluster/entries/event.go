@@ -10,6 +10,15 @@ type Event struct {
 	Reason        string // only if Kind is Dropped
 }
 
+// IsExpiry reports whether the value Before has ended because of its TTL. An expiry
+// keeps the value's version, also if it arrives as the tombstone of a member on which
+// the TTL has ended a moment sooner. A deletion is a change with a version of its own.
+func (e *Event) IsExpiry() bool {
+	was, is := e.Before, e.After
+	return was.IsValue() && was.TTL > 0 && is != nil && !is.IsValue() &&
+		is.Timestamp() == was.Timestamp() && (is.Writer == was.Writer || is.Writer == "")
+}
+
 // EventKind is the kind of an Event.
 type EventKind uint8
 

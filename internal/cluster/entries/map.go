@@ -1,9 +1,6 @@
 package entries
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // Map holds the entries of a map, of a member map or of a topic. Only a Store
 // changes them. The zero value with a Ref is an empty map.
@@ -23,7 +20,8 @@ type Map struct {
 	isKept    bool // see Store.SetKept
 
 	values, bytes int     // number of keys that the application sees, and their size with the values
-	first         preview // the lowest of these keys
+	index         index   // of these keys
+	scans         []*Scan // those between Begin and End
 }
 
 // Find returns the entry of a key, even if it has expired, or nil. It does not
@@ -66,10 +64,17 @@ func (m *Map) visible(key string) *Entry {
 }
 
 func (e *Entry) export() Value {
+	v := e.exportWithoutMemo()
+	v.Memo = e.memo
+	return v
+}
+
+// exportWithoutMemo reads only fields that never change.
+func (e *Entry) exportWithoutMemo() Value {
 	if e.isDraft {
-		return Value{Data: e.Value, Writer: e.Writer, End: e.End(), Memo: e.memo}
+		return Value{Data: e.Value, Writer: e.Writer, End: e.End()}
 	}
-	return Value{Data: e.Value, Writer: e.Writer, Version: e.Version, End: e.End(), Memo: e.memo}
+	return Value{Data: e.Value, Writer: e.Writer, Version: e.Version, End: e.End()}
 }
 
 // Get returns the value of a key. It returns false if the key does not exist,
@@ -108,22 +113,21 @@ func (s *Store) HasRoomForMemo(size int) bool {
 	return size <= min(s.MaxBytes-s.memory.memos, 4*MaxValue)
 }
 
-// All calls yield for each value, in no particular order.
-func (m *Map) All(yield func(key string, v Value) bool) { m.Scan("", yield) }
+// All yields the values in the order of their keys, but no messages of a topic. The
+// map must not change meanwhile: see Scan.
+func (m *Map) All(yield func(key string, v Value) bool) {
+	m.index.ascend("", func(key string) bool { return yield(key, m.visible(key).export()) })
+}
 
-// Scan is like All, but only for the keys that begin with prefix. Of the other
-// entries it reads only the key, because cache misses dominate its time.
-func (m *Map) Scan(prefix string, yield func(key string, v Value) bool) {
-	for key, d := range m.drafts {
-		if strings.HasPrefix(key, prefix) && d.IsValue() && !yield(key, d.export()) {
-			return
+// FirstKeys returns the n lowest keys, sorted.
+func (m *Map) FirstKeys(n int) (keys []string) {
+	for key := range m.All {
+		if len(keys) >= n {
+			break
 		}
+		keys = append(keys, key)
 	}
-	for e := range m.table.all {
-		if strings.HasPrefix(e.Key, prefix) && e.IsValue() && m.drafts[e.Key] == nil && !yield(e.Key, e.export()) {
-			return
-		}
-	}
+	return keys
 }
 
 // Len returns the number of values.

@@ -47,7 +47,7 @@ func TestTombstonesLeaveRoomForExpiredKeys(t *testing.T) {
 
 func TestExpiredKeysInFullStoreAreBounded(t *testing.T) {
 	for _, test := range []struct{ tombstones, excess int }{{0, 0}, {1, 1}, {2, 2}, {3, 2}, {16, 2}} { // in sixteenths of MaxBytes
-		const oneEntry = Overhead + 36
+		const oneEntry = Overhead + indexOverhead + 36
 		s, m := newStore(t)
 		s.fillWithExpired(m)
 		s.fill(m, test.tombstones*s.MaxBytes/16, true)

@@ -79,6 +79,7 @@ func (s *Store) Set(m *Map, e *Entry) {
 	}
 	old := m.table.put(keyHash, e)
 	if old != nil {
+		e.Key = old.Key // the index has this string, so a second one would take further memory
 		e.Covers = e.Covers || old.outlives(e)
 		s.release(m, old)
 	}
@@ -127,6 +128,9 @@ func (s *Store) reportStored(m *Map, key string, before, after *Entry) {
 // reportVisible is called when the entry that the application sees has changed.
 // before or after may be nil.
 func (s *Store) reportVisible(m *Map, key string, before, after *Entry) {
+	for _, scan := range m.scans {
+		scan.noteChange(key, before)
+	}
 	had, has := before.IsValue(), after.IsValue()
 	if had {
 		m.values, m.bytes = m.values-1, m.bytes-len(key)-len(before.Value)
@@ -137,10 +141,10 @@ func (s *Store) reportVisible(m *Map, key string, before, after *Entry) {
 	switch {
 	case !had && !has:
 		return
-	case !had:
-		m.first.add(key)
-	case !has:
-		m.first.remove(key)
+	case !had && m.isIndexed():
+		m.index.add(key)
+	case !has && m.isIndexed():
+		m.index.remove(key)
 	}
 	s.report(Event{Kind: Shown, Map: m, Key: key, Before: before, After: after})
 }

@@ -161,6 +161,25 @@ func (t *table) all(yield func(*Entry) bool) {
 	}
 }
 
+// from returns the entries in up to n buckets, beginning at a hash of a key. next is
+// the hash at which the remaining ones begin, or 0 if there are none.
+func (t *table) from(keyHash uint64, n int) (list []*Entry, next uint64) {
+	if t.stored == 0 {
+		return nil, 0
+	}
+	first := BucketOf(keyHash, t.bits)
+	end := min(first+n, len(t.buckets))
+	list = make([]*Entry, 0, min(t.stored, n*BucketSize))
+	for _, b := range t.buckets[first:end] {
+		for _, s := range b.slots {
+			if s.key >= keyHash { // the table may have shrunk since the previous call
+				list = append(list, s.entry)
+			}
+		}
+	}
+	return list, uint64(end) << (64 - t.bits)
+}
+
 // digests returns the digests of 2^k buckets.
 func (t *table) digests(k int) []uint64 {
 	digests := make([]uint64, 1<<k)

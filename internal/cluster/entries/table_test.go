@@ -2,7 +2,6 @@ package entries
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -40,25 +39,6 @@ func TestTable(t *testing.T) {
 		selected := slices.Collect(got.selection(k, slices.Repeat([]bool{true}, 1<<k)))
 		if !slices.Equal(got.digests(k), digests) || got.stored != len(want) || got.count != len(selected) {
 			t.Fatalf("step %d: wrong digests, or %d entries instead of %d", step, got.stored, len(want))
-		}
-	}
-}
-
-func TestFirstKeys(t *testing.T) {
-	s, m := newStore(t)
-	random := rand.New(rand.NewPCG(1, 1))
-	want := make(map[string]bool)
-	for step := range 5000 {
-		if key := fmt.Sprint(random.IntN(100)); random.IntN(1000) < step%1000 {
-			s.must(s.Delete(m, key))
-			delete(want, key)
-		} else {
-			s.must(s.Put(m, key, "v", 0))
-			want[key] = true
-		}
-		n := random.IntN(12)
-		if got := m.FirstKeys(n); !slices.Equal(got, slices.Sorted(maps.Keys(want))[:min(n, len(want))]) {
-			t.Fatalf("step %d: the first %d keys are %q", step, n, got)
 		}
 	}
 }

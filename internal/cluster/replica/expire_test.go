@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
 )
 
@@ -152,13 +151,15 @@ func heapSize() int {
 func TestMemory(t *testing.T) {
 	g := newGroup(t, 1, Map, func(g *group) { g.options.Persistent = false })
 	before := heapSize()
-	const count, keyAndValue = 25_000, 16 + 8
-	for i := range count {
-		g.put(0, fmt.Sprintf("%016d", i), fmt.Sprintf("%08d", i))
-		g.members[0].Take()
-	}
-	if perEntry := (heapSize()-before)/count - keyAndValue; perEntry > entries.Overhead {
-		t.Errorf("an entry takes %d bytes besides key and value, but counts %d", perEntry, entries.Overhead)
+	const count = 25_000
+	for round := range 2 { // the index must not keep a second copy of an overwritten key
+		for i := range count {
+			g.put(0, fmt.Sprintf("%064d", i), fmt.Sprintf("%016d", round))
+			g.members[0].Take()
+		}
+		if takes, counts := (heapSize()-before)/count, g.members[0].Size()/count; takes > counts {
+			t.Errorf("round %d: an entry takes %d bytes, but counts %d", round, takes, counts)
+		}
 	}
 	before = heapSize()
 	for range 100 {

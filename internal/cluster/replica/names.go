@@ -13,6 +13,12 @@ type Time = entries.Time
 // Value is what a member knows about a key.
 type Value = entries.Value
 
+// Scan collects the values that a space has at one moment.
+type Scan = entries.Scan
+
+// Snapshot is the result of a Scan.
+type Snapshot = entries.Snapshot
+
 // Kind is the kind of a space.
 type Kind = entries.Kind
 

@@ -132,7 +132,7 @@ func (d *shared) dataSize() (size int) {
 			break
 		}
 		for _, e := range sp.AllToSave() {
-			size += e.Size()
+			size += sp.SizeOf(e)
 		}
 	}
 	return size
