@@ -52,9 +52,8 @@ type Endpoint struct {
 	slots      map[string]slots    // of the members with calls in progress
 	handlers   map[string]*handler // by query; never removed
 
-	history      history // of the requests with a slot
-	slotless     history // has one record per request without a slot, up to maxRequests
-	sendingBytes int     // total length of the responses that the link has
+	history      history
+	sendingBytes int // total length of the responses that the link has
 }
 
 // New returns an Endpoint without handlers.
@@ -66,7 +65,6 @@ func New(o Options) *Endpoint {
 		slots:      make(map[string]slots),
 		handlers:   make(map[string]*handler),
 		history:    history{lasting: lastingRequests},
-		slotless:   history{lasting: lastingRequests},
 	}
 }
 

@@ -41,14 +41,6 @@ func retryWindow(timeout time.Duration) time.Duration {
 	return min(max(timeout, minRetryWindow), maxRetryWindow)
 }
 
-// lastCopy returns how much later than a request a copy of it may arrive.
-func lastCopy(r *request) time.Duration {
-	if !r.hasSlot {
-		return minRetryWindow + slotlessTransit(r.length)
-	}
-	return retryWindow(r.timeout) + maxTransit
-}
-
 // history remembers the requests of other members. The zero value is empty.
 type history struct {
 	lasting       int // so many records do not expire
@@ -60,21 +52,14 @@ type history struct {
 	keepUntil     time.Time // no record expires before
 }
 
-// key identifies a slot of a process. A request without a slot has a key of its
-// own.
+// key identifies a slot of a process.
 type key struct {
-	from    string
-	id      uint64 // the process of the caller; without a slot, the number of the call
-	slot    uint32
-	hasSlot bool
+	from   string
+	caller uint64 // its process
+	slot   uint32
 }
 
-func keyOf(id messageID, r *request) key {
-	if r.hasSlot {
-		return key{from: id.from, id: r.caller, slot: r.slot, hasSlot: true}
-	}
-	return key{from: id.from, id: id.number}
-}
+func keyOf(id messageID, r *request) key { return key{id.from, r.caller, r.slot} }
 
 // record is the latest request with a key. Endpoint.mu guards the fields that
 // change and are not atomic.
@@ -83,7 +68,6 @@ type record struct {
 	number     uint64
 	acceptedAt time.Time
 	timeout    time.Duration // of the call, or 0 if it is not known
-	lastCopy   time.Duration // how long after acceptedAt a copy may arrive
 	usedAt     time.Time
 	sentAt     time.Time // when the link last had the response
 	need       link.Need // of the first response
@@ -109,7 +93,7 @@ func (r *record) isAbandoned(now time.Time) bool {
 // isNeeded reports whether the request is in progress, or a copy may still
 // arrive.
 func (r *record) isNeeded(now time.Time) bool {
-	return now.Sub(r.acceptedAt) <= r.lastCopy || r.isRunning.Load()
+	return now.Sub(r.acceptedAt) <= retryWindow(r.timeout)+maxTransit || r.isRunning.Load()
 }
 
 // find is called for each request that is received. It returns nil if its key is

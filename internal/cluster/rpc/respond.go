@@ -38,10 +38,7 @@ func (e *Endpoint) respond(rec *record, r response) (sent <-chan struct{}) {
 	}
 	msg := e.encodeResponse(rec.number, r)
 	e.mu.Lock()
-	if !rec.key.hasSlot {
-		rec.need = slotlessNeed(rec)
-	}
-	e.historyOf(rec.key.hasSlot).touch(time.Now(), rec)
+	e.history.touch(time.Now(), rec)
 	m := e.beginSending(rec, msg, rec.need)
 	isJammed := e.sendingBytes > maxSendingBytes
 	e.mu.Unlock()
@@ -81,7 +78,7 @@ func (e *Endpoint) resend(rec *record) {
 		e.mu.Unlock()
 		return
 	}
-	m := e.beginSending(rec, e.historyOf(rec.key.hasSlot).takeResponse(rec), link.Retry)
+	m := e.beginSending(rec, e.history.takeResponse(rec), link.Retry)
 	e.mu.Unlock()
 	e.sendResponse(m)
 }
@@ -112,7 +109,7 @@ func (e *Endpoint) endSending(rec *record, hasArrived bool) {
 	defer e.mu.Unlock()
 	e.sendingBytes -= len(rec.sending)
 	if !hasArrived {
-		e.historyOf(rec.key.hasSlot).keepResponse(rec, rec.sending)
+		e.history.keepResponse(rec, rec.sending)
 	}
 	rec.sending, rec.sentAt = nil, time.Now()
 }
