@@ -99,13 +99,13 @@ func (n *Node) awaitMissedHolder(ctx context.Context, results []KeyResult) (isCo
 }
 
 // askForMissed returns the other members of which some members know. Both lists are
-// sorted. Members of 0.16.3 cannot be asked.
+// sorted.
 func (n *Node) askForMissed(ctx context.Context, reached []string) (missed []string, err error) {
 	digest := digestOf(reached)
 	lists, errs := make([][][]byte, len(reached)), make([]error, len(reached))
 	task.ForEach(reached, maxCalls, func(i int, member string) {
 		list, err := holdersQuery.Call(ctx, n, member, digest)
-		if err != nil && !errors.Is(err, ErrNoHandler) && !errors.Is(err, ErrMemberGone) {
+		if err != nil && !errors.Is(err, ErrMemberGone) {
 			errs[i] = fmt.Errorf("ask %s for its members: %w", member, err)
 		}
 		lists[i] = slices.DeleteFunc(list, func(name []byte) bool {

@@ -204,20 +204,16 @@ func (n *Node) awaitAny(ctx context.Context, ticket *replica.Ticket) error {
 	case !isOver:
 		return memberlist.ErrLeft
 	}
-	return cmp.Or(n.checkReached(ctx, ticket), n.checkVisitor(ticket), n.checkKept(ticket, false))
+	return cmp.Or(n.checkReached(ctx, ticket), n.checkVisitor(ticket), n.checkKept(ticket))
 }
 
 // checkKept returns an error if no member has taken a map that was opened after
-// Start, although one remains. Members of 0.16.3 cannot, which is an error only if
-// the last copy is about to be lost.
-func (n *Node) checkKept(ticket *replica.Ticket, isLastChance bool) error {
+// Start, although one remains.
+func (n *Node) checkKept(ticket *replica.Ticket) error {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	switch space, isFull := n.store.Unkept(ticket); {
-	case isFull:
+	if space := n.store.Unkept(ticket); space != nil {
 		return fmt.Errorf("%w of %q: no member has taken the map: if they lack room, raise Options.MaxBytes or add a member", ErrNotConfirmed, space.Name)
-	case space != nil && isLastChance:
-		return fmt.Errorf("%w of %q: the other members run a release that keeps only the maps that they open", ErrNotConfirmed, space.Name)
 	}
 	return nil
 }
@@ -364,7 +360,7 @@ func (n *Node) checkHandedOver(ticket *replica.Ticket, isMember bool) error {
 	n.mu.Unlock()
 	switch {
 	case space == nil:
-		return n.checkKept(ticket, n.opts.Dir == "")
+		return n.checkKept(ticket)
 	case !isMember || len(awaited) == 0 || !n.haveAllExited(n.stopping, awaited):
 		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
 	}

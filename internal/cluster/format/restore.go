@@ -96,8 +96,7 @@ func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	r.Annotation = decodeAnnotation(r.Annotation, annotation)
 }
 
-// latePrefix is longer than any name of a map, so 0.16.3 ignores a LateMark, but
-// keeps it with the names.
+// latePrefix is longer than any name of a map, so a LateMark is never taken for one.
 const latePrefix = "this map needs a second copy, because a member has opened it after its start: "
 
 // LateMark returns what is stored with the names of maps to say that one is late.

@@ -17,8 +17,7 @@ type Retention struct {
 	Horizon time.Duration
 	Holders []Holder
 	// Unreachable are the members that may run on the other side of a partition. Each
-	// is stored as an absent holder that lacks no deletions. They precede Holders,
-	// because 0.16.3 takes the last item with a name.
+	// is stored as an absent holder that lacks no deletions.
 	Unreachable []string
 }
 

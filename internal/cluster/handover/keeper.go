@@ -46,7 +46,7 @@ func (sp *Space) HasHolders() bool { return len(sp.holders) > 0 }
 // and would find the next keeper.
 func (sp *Space) HasKeeper() bool {
 	for p := range sp.holders {
-		if p.Keeps && p.IsReplica() {
+		if p.IsReplica() {
 			return true
 		}
 	}
@@ -99,7 +99,7 @@ func (t *Tracker) chooseKeeper(a *attempt, previous string) (best *peers.Peer) {
 func (t *Tracker) rankKeeper(g *goal, p *peers.Peer, previous string) uint64 {
 	rank := hashing.Mix(hashing.FNV(p.Name) + uint64(g.space.local.ID))
 	leastImportantFirst := [...]bool{
-		p.Zone != t.Zone, !p.Starting, g.space.HasHolder(p), p.Keeps, !slices.Contains(g.silent, p.Name), p.Name != previous,
+		p.Zone != t.Zone, !p.Starting, g.space.HasHolder(p), !slices.Contains(g.silent, p.Name), p.Name != previous,
 	}
 	for _, isPreferred := range leastImportantFirst {
 		rank >>= 1
@@ -110,16 +110,11 @@ func (t *Tracker) rankKeeper(g *goal, p *peers.Peer, previous string) uint64 {
 	return rank
 }
 
-// AnyKeeps reports whether a member stays that keeps maps when it has room.
-func (t *Tracker) AnyKeeps() bool {
-	return slices.ContainsFunc(t.Roster.Sharing, func(p *peers.Peer) bool { return p.Keeps && p.IsReplica() })
-}
-
 // Unreached returns the members that could have confirmed a change of a space, and
 // are unreachable.
 func (t *Tracker) Unreached(sp *Space) []string {
 	return t.Departures.Names(func(d *peers.Departure) bool {
-		return d.MayRun() && (d.Lists(sp.local.ID) || sp.IsLate() && d.Keeps)
+		return d.MayRun() && (d.Lists(sp.local.ID) || sp.IsLate() && !d.Visitor)
 	})
 }
 

@@ -98,7 +98,7 @@ func (t *Tracker) needsHandover(g *goal) bool {
 		return g.waived < g.latest && t.needsVoters(g)
 	case g.waived < g.latest || t.IsVisitor:
 		return true
-	case g.space.IsLate() && t.AnyKeeps():
+	case g.space.IsLate() && t.Roster.Replicas() > 0:
 		return true
 	}
 	return t.Roster.AnyMayHave(g.space.local.ID) || len(t.Unreached(g.space)) > 0

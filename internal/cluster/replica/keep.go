@@ -263,7 +263,7 @@ func (sp *Space) mayShare(p *peers.Peer) bool {
 		return true
 	case sp.HasGaps:
 		return false
-	case sp.IsLate() && p != nil && p.Keeps:
+	case sp.IsLate() && p.Shares() && !p.Visitor:
 		return sp.handover.HasHolder(p)
 	}
 	return p.MayHave(sp.ID)
@@ -279,14 +279,13 @@ func (m *Member) lateMaps() (list []*handover.Space) {
 	return list
 }
 
-// Unkept returns a late map in which a ticket that is over is not confirmed, or nil.
-// isFull is true if members remain that would keep it, but have no room. Otherwise
-// those that remain run 0.16.3. It is no such case if no member remains.
-func (m *Member) Unkept(t *Ticket) (unkept *Space, isFull bool) {
+// Unkept returns a late map in which a ticket that is over is not confirmed, although
+// replicas remain. These have no room for it. If there is no such map, it returns nil.
+func (m *Member) Unkept(t *Ticket) *Space {
 	for space := range t.Unconfirmed {
 		if sp := m.spaces[space.ID]; sp.IsLate() && sp.Count() > 0 && m.roster.Replicas() > 0 {
-			return sp, m.handovers.AnyKeeps()
+			return sp
 		}
 	}
-	return nil, false
+	return nil
 }

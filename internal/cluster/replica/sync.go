@@ -116,7 +116,7 @@ func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 // the remaining changes of a ticket.
 func (m *Member) CouldConfirm(a Announcement, t *Ticket) bool {
 	for space := range t.Unconfirmed {
-		if !a.Visitor && (a.Lists(space.ID) || a.Keeps && m.spaces[space.ID].IsLate()) {
+		if !a.Visitor && (a.Lists(space.ID) || m.spaces[space.ID].IsLate()) {
 			return true
 		}
 	}
@@ -128,7 +128,7 @@ func (m *Member) CouldConfirm(a Announcement, t *Ticket) bool {
 func (m *Member) Awaited(t *Ticket) (names []string) {
 	for _, p := range m.roster.Sharing {
 		for space := range t.Unconfirmed {
-			if p.IsReplica() && (p.MayHave(space.ID) || p.Keeps && m.spaces[space.ID].IsLate()) {
+			if p.IsReplica() && (p.MayHave(space.ID) || m.spaces[space.ID].IsLate()) {
 				names = append(names, p.Name)
 				break
 			}
