@@ -8,6 +8,7 @@ import (
 	"bytes"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -25,6 +26,9 @@ func (c *comparison) compareWithMethods(was, is reflect.Value, s *shape) error {
 		return err
 	}
 	isCalled, isTyped := s.encodesByValue || s.encodes && was.CanAddr(), was.Type() == is.Type()
+	if s.onlyStreams && was.CanInterface() {
+		isCalled = isStreamed(was)
+	}
 	switch {
 	case !isCalled && isTyped && s.decodes:
 		mayChange := c.mayChange
@@ -35,6 +39,9 @@ func (c *comparison) compareWithMethods(was, is reflect.Value, s *shape) error {
 		return c.compareData(was, is, s)
 	}
 	if err := c.checkOutput(was, isTyped); err != nil {
+		return err
+	}
+	if err := checkBypassed(was, s); err != nil {
 		return err
 	}
 	switch {
@@ -54,7 +61,7 @@ func checkAppendText(was reflect.Value, s *shape) error {
 	if !s.mayInheritAppend || !was.CanInterface() {
 		return nil
 	}
-	if _, ok := receiver(was).(json.Marshaler); ok {
+	if _, ok := receiver(was).(json.Marshaler); ok || isStreamed(was) {
 		return nil // neither method for text is called
 	}
 	return compareTexts(was)
@@ -63,17 +70,23 @@ func checkAppendText(was reflect.Value, s *shape) error {
 // compareTexts returns an error if the two methods for the text of v disagree. The shape
 // of v must have mayInheritAppend.
 func compareTexts(v reflect.Value) error {
-	if !v.CanAddr() { // MarshalText may need an address; a value that has one may hold a lock, and is not copied
-		copied := reflect.New(v.Type()).Elem()
-		copied.Set(v)
-		v = copied
-	}
-	m := v.Addr().Interface().(textMethods)
+	m := addressOf(v).(textMethods)
 	marshaled, _ := m.MarshalText() // after an error, the texts differ
 	if appended, _ := m.AppendText(nil); !bytes.Equal(appended, marshaled) {
 		return fmt.Errorf("%v: %w", v.Type(), errAppend)
 	}
 	return nil
+}
+
+// addressOf returns a pointer to v, or to a copy if v has no address. A value that has
+// one may hold a lock, so it must not be copied.
+func addressOf(v reflect.Value) any {
+	if !v.CanAddr() {
+		copied := reflect.New(v.Type()).Elem()
+		copied.Set(v)
+		v = copied
+	}
+	return v.Addr().Interface()
 }
 
 // checkOutput returns an error if JSON alters the output of the method that encodes
@@ -94,6 +107,8 @@ func (c *comparison) checkOutput(was reflect.Value, isTyped bool) error {
 // isUTF8 reports whether the output of a method is valid UTF-8 where it has to be.
 func isUTF8(was reflect.Value, isTyped bool) bool {
 	switch m := receiver(was).(type) {
+	case jsonv2.MarshalerTo:
+		return streamsUTF8(was)
 	case json.Marshaler:
 		return isTyped || utf8.ValidString(jsonOf(was)) // UnmarshalJSON gets the same bytes
 	case encoding.TextMarshaler:

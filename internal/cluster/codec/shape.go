@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"reflect"
 	"slices"
 	"strings"
@@ -24,6 +25,7 @@ type shape struct {
 	encodes        bool // given an address
 	encodesByValue bool
 	decodes        bool
+	onlyStreams    bool // MarshalJSONTo is its only method that encodes
 
 	fields   []field // those with data
 	isOpaque bool    // they are unexported
@@ -36,6 +38,10 @@ type shape struct {
 	// mayInheritAppend is true if the struct has MarshalText, and embeds a type with
 	// AppendText. Package json prefers an inherited AppendText to an own MarshalText.
 	mayInheritAppend bool
+
+	// mayInheritStreaming is the same for MarshalJSONTo, which package json prefers
+	// to an own MarshalJSON or MarshalText.
+	mayInheritStreaming bool
 
 	keys         []string // the names of the fields in JSON, also in embedded structs
 	hasNamesakes bool     // two fields have the same one
@@ -63,16 +69,17 @@ func shapeOf(t reflect.Type) *shape {
 	if s, ok := shapes.Load(t); ok {
 		return s.(*shape)
 	}
-	s := &shape{
-		isBinary:       isBinary(t),
-		encodes:        encodes(reflect.PointerTo(t)),
-		encodesByValue: t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface && encodes(t),
-		decodes:        implements[json.Unmarshaler](reflect.PointerTo(t)) || implements[encoding.TextUnmarshaler](reflect.PointerTo(t)),
+	s := &shape{isBinary: isBinary(t)}
+	if p := reflect.PointerTo(t); t != reflect.TypeFor[json.Number]() { // its methods keep its text, so it is compared as data
+		s.encodes = encodes(p)
+		s.encodesByValue = t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface && encodes(t)
+		s.decodes = decodesJSON(p) || implements[encoding.TextUnmarshaler](p)
+		s.onlyStreams = s.encodes && !returnsEncoding(p)
 	}
 	if t.Kind() == reflect.Struct && !isLock(t) {
 		s.fields, s.isOpaque = dataFields(t)
 		s.mayInherit = mayInherit(t, nil)
-		s.mayInheritAppend = mayInheritAppend(t)
+		s.mayInheritAppend, s.mayInheritStreaming = mayInheritAppend(t), mayInheritStreaming(t)
 		keys := keysOf(t)
 		slices.Sort(keys)
 		s.keys = slices.Compact(keys)
@@ -85,7 +92,15 @@ func shapeOf(t reflect.Type) *shape {
 func implements[I any](t reflect.Type) bool { return t.Implements(reflect.TypeFor[I]()) }
 
 func encodes(t reflect.Type) bool {
+	return returnsEncoding(t) || implements[jsonv2.MarshalerTo](t)
+}
+
+func returnsEncoding(t reflect.Type) bool {
 	return implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t)
+}
+
+func decodesJSON(t reflect.Type) bool {
+	return implements[json.Unmarshaler](t) || implements[jsonv2.UnmarshalerFrom](t)
 }
 
 func isBinary(t reflect.Type) bool {
