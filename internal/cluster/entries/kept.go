@@ -17,7 +17,7 @@ func (s *Store) SetKept(m *Map, isKept bool) {
 // is -1.
 func (s *Store) countMap(m *Map, n int) {
 	for e := range m.table.all {
-		s.memory.add(m, e, n)
+		s.count(m, e, n)
 	}
 	if m.isKept {
 		s.memory.keptMaps += n

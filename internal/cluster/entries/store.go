@@ -96,7 +96,7 @@ func (s *Store) Remove(m *Map, e *Entry) {
 
 // retain counts the memory of a new entry, and sets its timer.
 func (s *Store) retain(m *Map, e *Entry) {
-	s.memory.add(m, e, 1)
+	s.count(m, e, 1)
 	switch {
 	case e.Expired:
 		s.forgets.add(e.End()+s.retention(m, e), m, e)
@@ -107,7 +107,7 @@ func (s *Store) retain(m *Map, e *Entry) {
 
 // release is the reverse of retain.
 func (s *Store) release(m *Map, e *Entry) {
-	s.memory.add(m, e, -1)
+	s.count(m, e, -1)
 	e.Replaced = true
 	if e.Expired {
 		s.forgets.remove(e)

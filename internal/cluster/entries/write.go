@@ -53,7 +53,7 @@ func (s *Store) Delete(m *Map, key string) error {
 // memory of all entries would exceed limit.
 func (s *Store) write(m *Map, e *Entry, limit int) error {
 	seen := m.visible(e.Key)
-	if !s.makeRoom(m.SizeOf(e)-m.freedBy(e, seen), limit) {
+	if !s.makeRoom(m.SizeOf(e)-s.freedBy(m, e, seen), limit) {
 		return ErrFull
 	}
 	e.Writer, e.Written = s.Self, s.now
