@@ -44,6 +44,7 @@ type Entry struct {
 
 	Covers   bool  // an older value of the key may outlive it, so the key is remembered for longer
 	isDraft  bool  // it is in Map.drafts, not in the table, and Version is the time of the call
+	Orphaned bool  // its owner in a member map has been gone since Written: see Store.SetOrphaned
 	Replaced bool  // it is not stored any more
 	deadline int32 // 1 + its position in Store.ends or Store.forgets, or 0
 	memoSize int32 // the memory of memo in bytes

@@ -94,6 +94,15 @@ func (s *Store) Remove(m *Map, e *Entry) {
 	s.reportStored(m, e.Key, e, nil)
 }
 
+// SetOrphaned records whether the owner of a value in a member map is gone. Such a
+// value has no TTL, so its age serves to say since when.
+func (s *Store) SetOrphaned(e *Entry, isOrphaned bool) {
+	if isOrphaned && !e.Orphaned {
+		e.Written = s.now
+	}
+	e.Orphaned = isOrphaned
+}
+
 // retain counts the memory of a new entry, and sets its timer.
 func (s *Store) retain(m *Map, e *Entry) {
 	s.count(m, e, 1)
