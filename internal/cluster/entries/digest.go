@@ -2,7 +2,7 @@ package entries
 
 // This file has what two members need to find the entries in which their maps
 // differ: digests of buckets of keys, and hashes of single entries. Expired
-// entries and drafts do not count.
+// entries, doubted values and drafts do not count.
 
 import (
 	"cmp"
@@ -33,11 +33,11 @@ func (m *Map) Select(buckets Selection) iter.Seq2[uint64, *Entry] {
 }
 
 // WithKeyHash yields the entries whose keys have this hash, even if they have
-// expired. That is rarely more than one.
+// expired, but no doubted values. That is rarely more than one.
 func (m *Map) WithKeyHash(keyHash uint64) iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		for _, s := range m.table.withHash(keyHash) {
-			if !yield(s.entry) {
+			if !s.entry.isDoubted && !yield(s.entry) {
 				return
 			}
 		}
@@ -64,8 +64,8 @@ func (h Hashes) Compare(other Hashes) int {
 	return cmp.Compare(h.Entry, other.Entry)
 }
 
-// Has reports whether the map contains an entry with these hashes that has not
-// expired.
+// Has reports whether the map contains an entry with these hashes that takes
+// part in comparisons.
 func (m *Map) Has(h Hashes) bool {
-	return slices.ContainsFunc(m.table.withHash(h.Key), func(s slot) bool { return s.entry.Hash == h.Entry && !s.entry.Expired })
+	return slices.ContainsFunc(m.table.withHash(h.Key), func(s slot) bool { return s.entry.Hash == h.Entry && s.entry.isCompared() })
 }

@@ -42,13 +42,14 @@ type Entry struct {
 	Expired            bool          // its lifetime is over: it is not offered to others, nor counted in digests
 	Estimated          bool          // its age contains a time measured by the system clock, which may be wrong
 
-	Covers   bool  // an older value of the key may outlive it, so the key is remembered for longer
-	isDraft  bool  // it is in Map.drafts, not in the table, and Version is the time of the call
-	Orphaned bool  // its owner in a member map has been gone since Written: see Store.SetOrphaned
-	Replaced bool  // it is not stored any more
-	deadline int32 // 1 + its position in Store.ends or Store.forgets, or 0
-	memoSize int32 // the memory of memo in bytes
-	memo     any   // the decoded value, or nil
+	Covers    bool  // an older value of the key may outlive it, so the key is remembered for longer
+	isDraft   bool  // it is in Map.drafts, not in the table, and Version is the time of the call
+	Orphaned  bool  // its owner in a member map has been gone since Written: see Store.SetOrphaned
+	isDoubted bool  // it may have been deleted: see doubt.go
+	Replaced  bool  // it is not stored any more
+	deadline  int32 // 1 + its position in Store.ends or Store.forgets, or 0
+	memoSize  int32 // the memory of memo in bytes
+	memo      any   // the decoded value, or nil
 }
 
 // Size returns the memory of the entry itself, in bytes: a Store counts

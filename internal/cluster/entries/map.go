@@ -18,6 +18,7 @@ type Map struct {
 	forgotten uint64              // highest version of a deletion that any member has forgotten
 	topic     topicState
 	isKept    bool // see Store.SetKept
+	hasDoubts bool // see HasDoubts
 
 	values, bytes int     // number of keys that the application sees, and their size with the values
 	index         index   // of these keys
@@ -29,8 +30,10 @@ type Map struct {
 func (m *Map) Find(key string) *Entry { return m.table.find(key) }
 
 // Entries yields all entries, including tombstones and expired ones, but no
-// drafts. The map must not change meanwhile.
-func (m *Map) Entries(yield func(*Entry) bool) { m.table.all(yield) }
+// drafts and no doubted values. The map must not change meanwhile.
+func (m *Map) Entries(yield func(*Entry) bool) {
+	m.table.all(func(e *Entry) bool { return e.isDoubted || yield(e) })
+}
 
 // Count returns the number of values and tombstones, without drafts.
 func (m *Map) Count() int { return m.table.count }

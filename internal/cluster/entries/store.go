@@ -150,6 +150,8 @@ func (s *Store) reportVisible(m *Map, key string, before, after *Entry) {
 	switch {
 	case !had && !has:
 		return
+	case had && has && before.isDoubted && before.Hash == after.Hash: // another member has confirmed it
+		return
 	case !had && m.isIndexed():
 		m.index.add(key)
 	case !has && m.isIndexed():

@@ -19,7 +19,7 @@ type table struct {
 	bits    int
 	stored  int    // number of entries
 	count   int    // number of entries that have not expired
-	digest  uint64 // sum of their hashes
+	digest  uint64 // sum of their hashes, except for doubted values
 }
 
 type bucket struct {
@@ -34,7 +34,7 @@ type slot struct {
 
 // share returns what an entry adds to a digest.
 func (e *Entry) share() uint64 {
-	if e.Expired {
+	if !e.isCompared() {
 		return 0
 	}
 	return e.Hash
@@ -196,7 +196,7 @@ func (t *table) digests(k int) []uint64 {
 }
 
 // selection yields the entries in the selected ones of 2^k buckets, in the
-// order of the hashes of their keys. It leaves out those that have expired.
+// order of the hashes of their keys. It leaves out those that are not compared.
 func (t *table) selection(k int, selected []bool) iter.Seq[slot] {
 	return func(yield func(slot) bool) {
 		for i, b := range t.buckets {
@@ -204,7 +204,7 @@ func (t *table) selection(k int, selected []bool) iter.Seq[slot] {
 				continue
 			}
 			for _, s := range b.slots {
-				if selected[BucketOf(s.key, k)] && !s.entry.Expired && !yield(s) {
+				if selected[BucketOf(s.key, k)] && s.entry.isCompared() && !yield(s) {
 					return
 				}
 			}

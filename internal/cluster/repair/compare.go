@@ -45,9 +45,9 @@ func (local *Copy) Describe() format.Digest {
 }
 
 // shownState is State for other members. They do not take a visitor's copy for
-// complete, nor one with gaps.
+// complete, nor one with gaps or doubts.
 func (local *Copy) shownState() format.State {
-	if (local.IsVisitors || local.HasGaps) && local.State == format.Complete {
+	if (local.IsVisitors || local.HasGaps || local.HasDoubts()) && local.State == format.Complete {
 		return format.Fetching
 	}
 	return local.State
