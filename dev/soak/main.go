@@ -1,9 +1,9 @@
-// Command memberlist-soak runs a cluster with real sockets for a long time.
+// Command soak runs a cluster with real sockets for a long time.
 // Nodes are stopped and restarted, applications send messages, and the network
 // has faults. The command detects growing resource usage, lost messages and
 // nodes that disagree on the members.
 //
-//	go run ./cmd/memberlist-soak -for 30m
+//	go run -C dev ./soak -for 30m
 //
 // With -tcp, the nodes use package tcptransport instead of UDP.
 //
