@@ -27,14 +27,12 @@ var recordedExtensions = map[string]message{
 
 // readRecorded returns the messages in testdata by name, in hexadecimal.
 func readRecorded(t *testing.T) (recorded map[string]string) {
-	for _, commit := range []string{"2410b8ef", "cd0cb392", "0c491e49", "91306367", "a61eb22d"} {
-		content, err := os.ReadFile("testdata/messages-" + commit + ".json")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := json.Unmarshal(content, &recorded); err != nil {
-			t.Fatal(err)
-		}
+	content, err := os.ReadFile("testdata/messages-5984478d.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(content, &recorded); err != nil {
+		t.Fatal(err)
 	}
 	return recorded
 }
