@@ -28,7 +28,6 @@ func (h *history) count(name, tenant string, want int) {
 	case *cluster.Node:
 		m, sync = cluster.OpenMap[int](node, tenant), node.Sync
 	case *releasedcluster.Node:
-		time.Sleep(time.Second) // it relies on announcements
 		m, sync = releasedcluster.OpenMap[int](node, tenant), node.Sync
 	}
 	_, err := m.Wait(h.t.Context())

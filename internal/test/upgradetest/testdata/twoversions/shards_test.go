@@ -2,6 +2,7 @@ package twoversions
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"sync/atomic"
 	"testing"
@@ -14,9 +15,9 @@ import (
 	"github.com/memberlist/memberlist/current/cluster"
 )
 
-// The release opens directories whose shards would wait, and that ends the wait. Current
-// members wait for one of the release that has run longer, and go on when it is back.
-func TestShardsAfterRollback(t *testing.T) {
+// Members of each version wait for the member that closed last, whichever version has
+// written their directories, and whichever that member runs.
+func TestShardsAwaitNewestStateInBothVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHistory(t)
 		var running atomic.Int64
@@ -34,25 +35,18 @@ func TestShardsAfterRollback(t *testing.T) {
 			}
 		}
 		for _, name := range names {
-			h.start(now, name)
+			h.start(before, name)
 		}
-		h.work(time.Minute)
-		closeInTurn(names...)
-		h.start(before, "a")
-		want(numShards, "after the rollback")
-		h.verify()
-		closeInTurn("a")
-		h.start(now, "a")
-		want(numShards, "after the second upgrade")
-
-		h.start(before, "b")
-		want(numShards, "beside the release")
-		closeInTurn("a", "b")
-		h.start(now, "a")
-		want(0, "without the member that closed last")
-		h.start(before, "b")
-		want(numShards, "with it")
-		h.verify()
+		for i, v := range [][3]version{{now, now, now}, {before, before, before}, {now, now, before}, {before, before, now}, {now, before, now}} {
+			h.work(time.Minute)
+			closeInTurn(names...)
+			h.start(v[0], "a")
+			h.start(v[1], "b")
+			want(0, fmt.Sprint("after stop ", i, ", without the member that closed last"))
+			h.start(v[2], "c")
+			want(numShards, fmt.Sprint("after stop ", i, ", with all members"))
+			h.verify()
+		}
 	})
 }
 
