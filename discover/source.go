@@ -39,7 +39,10 @@ func Static(addrs ...string) Source {
 // with this one.
 func SRV(name string) Source {
 	return func(ctx context.Context) ([]string, error) {
-		_, records, err := net.DefaultResolver.LookupSRV(ctx, "", "", strings.TrimSpace(name))
+		records, err := join.LookUp(func(r *net.Resolver) ([]*net.SRV, error) {
+			_, records, err := r.LookupSRV(ctx, "", "", strings.TrimSpace(name))
+			return records, err
+		})
 		if len(records) == 0 {
 			return nil, err
 		}
