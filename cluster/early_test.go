@@ -362,7 +362,7 @@ func TestAllMembersAreNew(t *testing.T) {
 			m := openMaps([]*Node{n})[0]
 			c.put(m, "tea", i)
 			starts.Go(func() {
-				if took, err := c.startTime(n, addresses...); err != nil || took > 5*time.Second { // it would wait for 10 s
+				if took, err := c.startTime(n, addresses...); err != nil || took > 11*time.Second { // each first start takes 10 s
 					t.Errorf("after %v, Start returns %v", took, err)
 				}
 				if _, ok := m.Get("tea"); !ok {

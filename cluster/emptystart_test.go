@@ -53,6 +53,23 @@ func TestDirThatHasRunStartsBesideSilentSeed(t *testing.T) {
 	})
 }
 
+// Each member would otherwise start alone, and their writes would collide.
+func TestDirThatHasRunWaitsForFailingSource(t *testing.T) {
+	t.Parallel()
+	for _, rejoin := range []bool{false, true} {
+		runWithDisk(t, 2, Options{Rejoin: rejoin}, func(t *testing.T, c *testCluster) {
+			time.Sleep(5 * time.Second)
+			c.nodes[1].Close()
+			c.net.Partition([]string{"n0"})
+			n := c.new("n1")
+			n.serving.seeds.source = func(context.Context) ([]string, error) { return nil, errors.New("the registry is down") }
+			if err := startWithin(n, 5*time.Minute); !strings.Contains(fmt.Sprint(err), "the registry is down") {
+				t.Errorf("with Rejoin %v, Start returns %v", rejoin, err)
+			}
+		})
+	}
+}
+
 func TestCallsSayWhyStartWaits(t *testing.T) {
 	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {

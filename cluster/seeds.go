@@ -46,6 +46,9 @@ func (s *seeds) init(n *Node) {
 
 // pollSeeds keeps the node joined to Options.Seeds until it stops.
 func (n *Node) pollSeeds() {
+	if n.disk.hasStarted {
+		n.joiner().HasRun()
+	}
 	polling := n.joiner().Poll(n.stopping, n.opts.Seeds)
 	n.tasks.Go(func() {
 		<-n.stopping.Done()
@@ -64,6 +67,7 @@ func (s *seeds) get(ctx context.Context) (addresses []string, err error) {
 	}
 	if err != nil {
 		s.node.log.Warn("source of seeds", "no seeds: the node tries the stored members", logging.Error(err))
+		join.ReportGap(ctx, err)
 	}
 	return slices.Concat(addresses, s.stored), nil
 }

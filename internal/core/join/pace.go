@@ -45,6 +45,13 @@ const (
 	// enough to find a seed, so all together try it about every two seconds.
 	restartPausePerMember = restartPause / 4
 
+	// While all seeds are lost, a pause is at most lostPause, plus a random part of
+	// up to lostPausePerMember for each member. All members together then make up to
+	// four attempts per second, evenly spread. So one of them finds a restarted seed
+	// before that founds a cluster, however long it was down.
+	lostPause          = 2 * time.Second
+	lostPausePerMember = 500 * time.Millisecond
+
 	// verifyPause is the first pause for the sources of kind refusing. With its
 	// random part, it is at most readiness.RefusalKept.
 	verifyPause = readiness.RefusalKept * 2 / 3
@@ -66,6 +73,7 @@ type facts struct {
 	kind         kind
 	attempts     int  // since it was added, or since the latest source.resetPause
 	manyDeparted bool // half of the members have failed or left since its latest attempt; ends with the next one
+	lostSeeds    bool // see source.hasLostSeeds, and Joiner.isWorthFinding
 	seedFacts
 }
 
@@ -162,19 +170,24 @@ func scale(pause time.Duration, members int) time.Duration {
 
 // schedule is the time of the next attempt. The zero value has none.
 type schedule struct {
-	due   time.Time
-	extra float64 // the random part, as a fraction of the pause
+	due  time.Time
+	luck float64 // from 0 to 1: where the pause lies in its range
 }
 
 // plan moves the next attempt to the end of a pause that begins now, if that is
-// earlier. So no series of events postpones an attempt.
+// earlier. So no series of events postpones an attempt. The pause is extended by up
+// to a half.
 func (s *schedule) plan(now time.Time, pause time.Duration) {
 	if pause == never {
 		s.due = time.Time{}
 		return
 	}
-	random := time.Duration(float64(pause) * s.extra)
-	s.due = earliest(s.due, now.Add(pause+random))
+	s.planSpread(now, pause, pause/2)
+}
+
+// planSpread is plan for a pause that is extended by up to spread.
+func (s *schedule) planSpread(now time.Time, pause, spread time.Duration) {
+	s.due = earliest(s.due, now.Add(pause+time.Duration(float64(spread)*s.luck)))
 }
 
 // take reports whether an attempt is due, and removes it if so.
@@ -186,9 +199,9 @@ func (s *schedule) take(now time.Time) bool {
 	return true
 }
 
-// randomize extends the following pauses by up to a half, because all members
+// randomize chooses how far the following pauses are extended, because all members
 // notice a departure at the same time.
-func (s *schedule) randomize(random *rand.Rand) { s.extra = random.Float64() / 2 }
+func (s *schedule) randomize(random *rand.Rand) { s.luck = random.Float64() }
 
 // earliest returns the earlier one of two times. The zero time means never.
 func earliest(a, b time.Time) time.Time {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +45,7 @@ type source struct {
 
 	// Guarded by Joiner.mu:
 	seeds        seeds
+	hadSeeds     bool        // seeds was not always empty
 	hasAdopted   bool        // the kind called: a polled source has ended, and has left its seeds to it
 	latest       *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
 	gap          error       // that of latest, or of the attempt in progress
@@ -106,6 +108,16 @@ func (s *source) give(texts []string, now time.Time) {
 		keep = readiness.FirstInDoubt
 	}
 	s.seeds.give(texts, now, keep)
+	s.hadSeeds = s.hadSeeds || len(texts) > 0
+}
+
+// hasLostSeeds reports whether a polled source leads to no member, not even this node.
+// A process that starts at a seed then finds nobody.
+func (s *source) hasLostSeeds() bool {
+	if s.kind != polled || !s.hadSeeds {
+		return false
+	}
+	return !slices.ContainsFunc(s.seeds.list, func(x *seed) bool { return len(x.joined) > 0 || x.outcome == stranger })
 }
 
 // update records what an attempt has shown about the seeds.

@@ -3,6 +3,7 @@ package readiness
 // This file decides whether a node is still Joining.
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -44,9 +45,9 @@ type attempts struct {
 	awaitedUntil time.Time // until then, the first one may be refused
 	dialedAt     time.Time // when the first one has resolved its seeds
 	hasEnded     bool
-	lookups      int  // number of those that are resolving their seeds
-	isDoubtful   bool // the latest one may have missed seeds because of DNS
-	hasTimedOut  bool // see Machine.TimeOut
+	lookups      int           // number of those that are resolving their seeds
+	isDoubtful   bool          // the latest one may have missed seeds because of DNS
+	timeout      time.Duration // see Machine.TimeOut; 0 before
 }
 
 // inDoubt reports whether DNS may yet lead to a cluster.
@@ -96,8 +97,9 @@ func (m *Machine) SourceFailed(isDoubtful bool) {
 }
 
 // TimeOut records that the program has looked for members for as long as it wants to:
-// see Verdict.TimedOut. A node that has members then waits for DNS no longer.
-func (m *Machine) TimeOut() { m.attempts.hasTimedOut = true }
+// see Verdict.TimedOut. A node that has members then waits for DNS no longer, and a
+// timeout below FirstAfter shortens the wait of a cautious node.
+func (m *Machine) TimeOut(timeout time.Duration) { m.attempts.timeout = timeout }
 
 // Reached records that a member has pinged this node.
 func (m *Machine) Reached() { m.reached = true }
@@ -148,6 +150,8 @@ func (m *Machine) aloneReason() error {
 		reason = fmt.Errorf("this node has not resolved all its seeds, or DNS may be outdated, so it starts a cluster only after %v", FirstInDoubt)
 	case !f.Source.Due.IsZero():
 		reason = errNoSeedsYet
+	case m.needsEvidence():
+		reason = cmp.Or(m.youngReason(), reason)
 	}
 	if f.Source.Err == nil {
 		return reason

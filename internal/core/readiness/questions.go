@@ -61,7 +61,6 @@ func (s *survey) ask(c *clock, out *Output) {
 		if open < s.width(p) && (!p.hasAnswer || s.isStale(p) || s.takeTurn(p)) {
 			open++
 			p.isAsked, p.askedAt, p.askedIn = true, c.now, s.confirmation
-			p.silence.since = earliest(p.silence.since, c.now)
 			out.Ask = append(out.Ask, Question{p.Peer, s.takeJoin(p)})
 		}
 	}

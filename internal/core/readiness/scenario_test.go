@@ -109,7 +109,7 @@ func (s *scenario) do(words []string) {
 func (s *scenario) changeNode(verb string, args []string) bool {
 	f := &s.facts
 	switch verb {
-	case "start": // [strict | cautious] [no-delegate]
+	case "start": // [strict | cautious] [no-delegate] [has-run]
 		now := time.Unix(1e9, 0)
 		s.process = process{
 			m: New(now, slices.Contains(args, "strict")), begun: now, now: now,
@@ -117,7 +117,7 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 			acks: make(map[netip.AddrPort]bool), failures: make(map[netip.AddrPort]int),
 		}
 		*f = Facts{Since: now, Received: now, Self: peerOf("a").Addr, NeedsState: !slices.Contains(args, "no-delegate")}
-		f.IsCautious = slices.Contains(args, "cautious")
+		f.IsCautious, f.HasRun = slices.Contains(args, "cautious"), slices.Contains(args, "has-run")
 		f.Members = func() []Peer { return s.members }
 		f.Seeds = func() []Seed { return s.seeds }
 	case "wait": // DURATION
@@ -175,6 +175,8 @@ func (s *scenario) attempt(verb string, args []string) bool {
 		s.m.OutdateRefusals(s.now.Add(-time.Second), func(text string) bool { return slices.Contains(args, text) })
 	case "timed-out": // TIMEOUT
 		s.print("timed out: %v", s.m.Verdict().TimedOut(s.begun, s.now, s.duration(args[0])))
+	case "times-out": // TIMEOUT: that of the program has passed
+		s.m.TimeOut(s.duration(args[0]))
 	case "tried": // [doubtful]: the attempt ends
 		s.m.EndAttempt(isDoubtful)
 	case "refuses": // SEED

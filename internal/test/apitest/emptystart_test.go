@@ -32,6 +32,7 @@ type keeper struct {
 	log     nodetest.SafeBuffer
 	started chan error // gets the result of WaitReady or Start
 	stop    func()     // ends those, and the node
+	leave   func()     // is stop with a graceful leave
 	put     func()
 	has     func() bool
 }
@@ -56,6 +57,7 @@ func startDelegateKeeper(b *bootstrap, host string, seeds discover.Source, tweak
 	b.useDNS(k.list)
 	ctx, cancel := context.WithCancel(b.t.Context())
 	k.stop = func() { cancel(); synctest.Wait(); k.list.Shutdown() }
+	k.leave = func() { k.list.Leave(time.Second); k.stop() }
 	go discover.Run(b.t.Context(), k.list, seeds)
 	go func() { k.started <- k.list.WaitReady(ctx) }()
 	return k
@@ -72,6 +74,7 @@ func startMapKeeper(b *bootstrap, host string, seeds discover.Source, tweaks ...
 	k.has = func() bool { has, _ := values.Get("value"); return has }
 	ctx, cancel := context.WithCancel(b.t.Context())
 	k.stop = func() { cancel(); synctest.Wait(); node.Close() }
+	k.leave = k.stop
 	b.t.Cleanup(k.stop)
 	go func() { k.started <- node.Start(ctx) }()
 	k.list = <-created
@@ -213,51 +216,16 @@ func TestNewNodesWaitForTheirCluster(t *testing.T) {
 	})
 }
 
-// A sole seed takes writes before it is ready, so it says that it lacks the state. If it
-// learns of members that it cannot reach, all found their cluster together after the outage.
-func TestJointFoundersGetWritesOfSoleSeed(t *testing.T) {
-	for _, c := range []struct {
-		outage time.Duration
-		hosts  []string
-	}{
-		{3 * time.Second, []string{"a", "b"}},
-		{11 * time.Second, []string{"a", "b"}},
-		{4 * time.Minute, []string{"a", "b"}},
-		{11 * time.Second, []string{"a"}}, // it knows no other member with maps
-	} {
-		inBootstrap(t, func(b *bootstrap) {
-			gateway := b.Create(b.LANConfig("gateway"))
-			b.setLinks(memberlisttest.Conditions{Cut: true}, "old", c.hosts...)
-			var keepers []*keeper
-			for _, host := range c.hosts {
-				keepers = append(keepers, startMapKeeper(b, host, b.seeds("gateway", "old")))
-			}
-			time.Sleep(time.Second)
-			old := startMapKeeper(b, "old", discover.Static())
-			b.wantStart(old, time.Second)
-			old.put()
-			b.Join(gateway, "old")
-			time.Sleep(c.outage)
-			b.setLinks(memberlisttest.Conditions{Latency: 20 * time.Millisecond}, "old", c.hosts...)
-			for _, k := range keepers {
-				if b.wantStart(k, 30*time.Second); !k.has() {
-					b.t.Errorf("after an outage of %v, %s has started without the value", c.outage, k.list.LocalNode())
-				}
-			}
-		})
-	}
-}
-
-// The state of a member without maps does not show who has maps. The time in which
-// the node has waited for a silent seed does not count against that seed.
+// The state of a member without maps does not show who has maps, so each member gets
+// ten seconds to answer.
 func TestMapsAreAwaitedAfterStateOfOtherProgram(t *testing.T) {
 	inBootstrap(t, func(b *bootstrap) {
 		old := startMapKeeper(b, "old", discover.Static())
-		b.wantStart(old, time.Second)
+		b.wantStart(old, 11*time.Second)
 		old.put()
 		b.wantStart(startDelegateKeeper(b, "other", b.seeds("old")), 15*time.Second)
 		b.setLinks(memberlisttest.Conditions{Cut: true}, "old", "a", "b")
-		time.AfterFunc(15*time.Second, func() { b.setLinks(memberlisttest.Conditions{}, "old", "a", "b") })
+		time.AfterFunc(7*time.Second, func() { b.setLinks(memberlisttest.Conditions{}, "old", "a", "b") })
 		seeds := b.seeds("old", "other")
 		for _, k := range []*keeper{startMapKeeper(b, "a", seeds), startMapKeeper(b, "b", seeds)} {
 			if b.wantStart(k, 30*time.Second); !k.has() {
@@ -381,7 +349,7 @@ func TestNodeStartsAloneIfSeedsHaveAnswered(t *testing.T) {
 	}{
 		"they refuse connections":      {func(b *bootstrap) discover.Source { return b.seeds("a", "b", "c") }, 10 * time.Second},
 		"the node is none of them":     {func(b *bootstrap) discover.Source { return b.seeds("b") }, 10 * time.Second},
-		"a test has yet to start them": {func(b *bootstrap) discover.Source { b.Transport("b"); return b.seeds("a", "b") }, 21 * time.Second},
+		"a test has yet to start them": {func(b *bootstrap) discover.Source { b.Transport("b"); return b.seeds("a", "b") }, 22 * time.Second},
 		"their name does not exist":    {func(*bootstrap) discover.Source { return discover.Static("b.test") }, time.Minute},
 		"there are no SRV records":     {func(*bootstrap) discover.Source { return missingRecords }, time.Minute},
 		"further sources do not exist": {func(b *bootstrap) discover.Source {
@@ -439,15 +407,6 @@ func TestVisitorDoesNotCancelBootstrapTimeout(t *testing.T) {
 	}
 }
 
-func TestPairStartsAtOnceBesideStoppedSeed(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
-		seeds := b.seeds("a", "b", "stopped")
-		for _, k := range []*keeper{start(b, "a", seeds), start(b, "b", seeds)} {
-			b.wantStart(k, 500*time.Millisecond)
-		}
-	})
-}
-
 func TestMayStartEmptyEndsEachWait(t *testing.T) {
 	for name, obstacle := range obstacles {
 		t.Run(name, func(t *testing.T) {
@@ -493,6 +452,6 @@ func TestEndOfRunDoesNotEndWait(t *testing.T) {
 			}
 		}
 		b.Heal()
-		b.wantReady(b.Nodes["a"], 5*time.Second)
+		b.wantReady(b.Nodes["a"], 15*time.Second)
 	})
 }

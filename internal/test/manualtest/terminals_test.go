@@ -14,14 +14,14 @@ import (
 
 // The members have the settings of the README's program. TestReadmeProgram in
 // examples runs that program itself, but in real time, so it checks no duration.
-func TestTwoTerminalsAreReadyAtOnce(t *testing.T) {
+func TestTwoTerminalsAreReadyAfterTenSeconds(t *testing.T) {
 	for _, pause := range []time.Duration{0, 3 * time.Second, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			network := testbed.Network(t)
 			a := startTerminal(t, network, "a")
 			time.Sleep(pause)
 			b := startTerminal(t, network, "b")
-			time.Sleep(1500 * time.Millisecond)
+			time.Sleep(max(10*time.Second-pause, 0) + 2*time.Second)
 			if errA, errB := a.CheckReady(), b.CheckReady(); errA != nil || errB != nil {
 				t.Errorf("b has started %v after a, and they still wait: %v; %v", pause, errA, errB)
 			}

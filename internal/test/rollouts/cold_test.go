@@ -32,10 +32,9 @@ func testColdStart(t *testing.T, p plan) {
 		longtest.Require(t)
 		histories = 1
 	}
-	limit := 5 * time.Second // a member that has found no seed retries twice by then
-	if p.size == 1 || p.strict {
-		limit += 10 * time.Second // in which an old cluster would find the node
-	}
+	// A member that has found no seed retries twice in 5 seconds, and an old cluster
+	// gets 10 seconds to find the new members.
+	const limit = 15 * time.Second
 	all := playSeeds(t, histories, func(uint64) plan { return p }, (*history).deploy)
 	all.wantNoExceptions(t) // the summary would lack the waits of such a history
 	if worst := all.costs[deploy].wait(100); worst > limit {

@@ -1,0 +1,62 @@
+package readiness
+
+// This file has the wait that precedes each founding by a strict or cautious node.
+// Seeds that restart together are all new, as in a first start. They differ only in
+// that the running members find them, which takes less than FirstAfter: package join
+// retries seeds that are gone, and package swim probes those that still seem alive.
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+var errYoung = errors.New("this node lacks the state, and gives running members time to find it before it starts a cluster")
+
+// IsYoung reports whether the node only waits to be found. Reason then names the way out.
+func (v Verdict) IsYoung() bool { return errors.Is(v.Reason, errYoung) }
+
+// youngReason returns why running members may not have found the node yet, or nil.
+func (m *Machine) youngReason() error {
+	wait := FirstAfter
+	if timeout := m.attempts.timeout; timeout > 0 && !m.isStrict {
+		wait = min(wait, timeout)
+	}
+	switch {
+	case !m.clock.isBefore(m.findableSince().Add(wait)):
+		return nil
+	case m.isStrict:
+		return fmt.Errorf("%w: that takes %v", errYoung, wait)
+	}
+	return fmt.Errorf("%w: wait %v, or set Config.MayStartEmpty if the state refills itself", errYoung, wait)
+}
+
+// findableSince returns since when running members can find the node. They look only
+// at the seeds, so another node becomes findable by joining one, however old it is.
+func (m *Machine) findableSince() time.Time {
+	switch {
+	case len(m.survey.seeds) == 0:
+		return m.facts.Since
+	case m.facts.Others > 0 && !m.survey.isOwnSeed():
+		return earliest(m.verdict.Met, m.clock.now)
+	}
+	return earliest(m.connected, m.clock.now)
+}
+
+// noteConnected records the first sign that discovery and the network work: the node
+// has a member, or all seeds have answered. What has kept it from its seeds before may
+// have kept the running members from it, too.
+func (m *Machine) noteConnected() {
+	if !m.connected.IsZero() || len(m.survey.seeds) == 0 {
+		return
+	}
+	if err := m.seedsReason(); m.facts.Others > 0 || err == nil || errors.Is(err, errPinging) {
+		m.connected = m.clock.now
+	}
+}
+
+// isOwnSeed reports whether a seed leads to this node.
+func (s *survey) isOwnSeed() bool {
+	return slices.ContainsFunc(s.peers, func(p *peer) bool { return p.isSeed && p.holding() == Self })
+}
