@@ -1,344 +1,291 @@
 package cluster
 
-// This file keeps shards from starting on stale maps after a restart. Package
-// succession has the rule, and this file its state for each set of shards. A member
-// that has started catches up in succession_follow.go, and one that closes notes
-// who goes on in succession_close.go. waiting.go describes a wait.
+// This file drives a succession.Machine for each set of shards, so that none starts on
+// stale maps after a restart. succession_calls.go carries the machines' messages, and
+// waiting.go describes a wait.
 
 import (
 	"context"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/succession"
-	"github.com/memberlist/memberlist/internal/util/task"
 )
 
-// maxAwaited is the number of names in a generation. They are only for texts.
-const maxAwaited = 3
-
-// generation is the part of a standing that a member announces. It tells the others
-// whom to ask. A live member does not keep it up to date.
-type generation struct {
-	Has     uint64   `json:"h,omitempty"`
-	Needs   uint64   `json:"n,omitempty"`
-	Awaited []string `json:"a,omitempty"`
-}
-
-// successions has a node's state for each set of shards that it has opened or finds
-// in its data directory.
+// successions has a machine for each set of shards that a node has opened or finds in
+// its data directory. The machines read the store, so Node.mu guards them.
 type successions struct {
-	node *Node
+	node      *Node
+	isClosing atomic.Bool
+	closed    chan struct{} // closed when Close has noted who goes on
 
-	following     context.Context // done when Close begins
-	stopFollowing context.CancelFunc
-	closed        chan struct{} // closed when Close has noted who goes on
-
-	mu       sync.Mutex // guards the fields below and the sets; no other lock is taken while it is held
-	self     succession.Keeper
-	sets     map[string]*shardSet
-	isFrozen bool          // Close has begun, and only it changes the standings
-	changed  chan struct{} // closed and replaced after each change
+	dir  uint64               // the ID of the data directory, or 0
+	sets map[string]*shardSet // by name
 }
 
-// shardSet is the state of the succession of one set of shards.
+// shardSet is a machine and the state of its driver.
 type shardSet struct {
-	succession.State
-	name       string
-	isOpen     bool // otherwise it is not announced, and so makes no other member wait
-	isFollowed bool
-	announced  generation
-
-	consulted map[string]visit // the latest finished consultation of each member
-	source    string           // the member whose maps would end the wait, while they are fetched
-	holds     int              // calls of AwaitNewest that wait
-	final     map[uint64]bool  // closing processes whose last writes this member has
-}
-
-// visit has what a consultation depends on. If that changes, it is repeated.
-type visit struct {
-	process, theirHas, theirNeeds, needs uint64
-	runs                                 bool
+	name    string
+	machine *succession.Machine
+	view    *view         // the latest one that the machine has got
+	holds   int           // calls of AwaitNewest that wait
+	stepped chan struct{} // closed and replaced after each step
+	wake    chan struct{} // holds a token after an input
+	driver  sync.WaitGroup
+	// isDriven is set by the first input. A node that never starts has none, and
+	// so leaves no goroutine behind.
+	isDriven bool
 }
 
 func (s *successions) init(n *Node) {
-	s.node, s.self.Name = n, n.conf.Name
-	s.sets, s.changed, s.closed = make(map[string]*shardSet), make(chan struct{}), make(chan struct{})
+	s.node, s.sets, s.closed = n, make(map[string]*shardSet), make(chan struct{})
 	_ = standingQuery.Handle(n, s.answer) // the names are valid, and not in use yet
 	_ = giveUpQuery.Handle(n, func(_ context.Context, _ string, member []byte) (bool, error) {
 		return s.removeHere(string(member)), nil
 	})
-	s.following, s.stopFollowing = context.WithCancel(n.closing)
 }
 
 // setLocked returns the set with a name, and adds it if it is new.
 func (s *successions) setLocked(name string) *shardSet {
-	if s.sets[name] == nil {
-		s.sets[name] = &shardSet{
-			Self: s.self, name: name, consulted: make(map[string]visit), final: make(map[uint64]bool),
-		}
+	if n := s.node; s.sets[name] == nil {
+		m := succession.New(succession.Options{
+			Name: name, Self: n.conf.Name, ProbeInterval: n.probeInterval(), LeaveTimeout: n.opts.LeaveTimeout,
+			Maps: storedMaps{n.store}, Rand: n.rand,
+		})
+		m.Restore(s.dir, succession.Standing{})
+		s.sets[name] = &shardSet{name: name, machine: m, stepped: make(chan struct{}), wake: make(chan struct{}, 1)}
 	}
 	return s.sets[name]
 }
 
-// restore is called before the node joins.
-func (s *successions) restore(r *dirRecord) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.self.Dir = r.ID
-	for name, standing := range r.Shards {
-		set := s.setLocked(name)
-		standing.Runs = standing.Runs || set.Runs
-		set.Standing = standing
-	}
-	for _, set := range s.sets {
-		set.Self = s.self
-	}
+// storedMaps implements succession.Maps.
+type storedMaps struct{ *replica.Member }
+
+func (s storedMaps) MayStore(member string, orAny bool) bool {
+	a, _ := s.Announcement(member)
+	return a.Stores && (s.SharesMaps(member) || orAny && s.HasAnyMap(member))
 }
 
-// describe is called with each new profile. It takes the open sets from the offers, and
-// adds their generations.
-func (s *successions) describe(p *profile) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for name, offer := range p.Shards {
-		set := s.setLocked(name)
-		set.isOpen, set.Runs = true, set.Runs || offer.Runs
-	}
-	if len(s.sets) == 0 {
-		return
-	}
-	p.Dir, p.Process, p.Generations = s.self.Dir, s.node.store.Process, make(map[string]generation)
-	for name, set := range s.sets {
-		if g := &set.announced; !set.IsLive && !s.isFrozen || g.Has < g.Needs && !set.Waits() {
-			awaited := keeperNames(set.Missing())
-			*g = generation{set.Has, set.Needs, awaited[:min(len(awaited), maxAwaited)]}
-		}
-		if set.isOpen && set.announced.Needs > 0 {
-			p.Generations[name] = set.announced
-		}
-	}
-}
-
-func keeperNames(keepers []succession.Keeper) (names []string) {
-	for _, k := range keepers {
-		names = append(names, k.Name)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-// locked calls f with s.mu held.
-func (s *successions) locked(f func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f()
-}
-
-// update calls change with s.mu held, unless Close has begun, and publishes the result.
-func (s *successions) update(change func()) {
-	s.locked(func() {
-		if !s.isFrozen {
-			change()
-		}
-	})
-	s.publish()
-}
-
-// publish stores and announces the standings, and wakes those who wait for them.
-func (s *successions) publish() {
-	s.node.updateRecord(func(r *dirRecord) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		r.Shards = make(map[string]succession.Standing)
-		for name, set := range s.sets {
-			r.Shards[name] = set.Standing
-		}
-	})
-	s.node.serving.announce(func(*profile) {})
-	s.locked(func() {
-		close(s.changed)
-		s.changed = make(chan struct{})
-	})
+// find returns the set with a name, or nil. The shards that are open have one.
+func (s *successions) find(name string) *shardSet {
+	s.node.mu.RLock()
+	defer s.node.mu.RUnlock()
+	return s.sets[name]
 }
 
 // all returns the sets, in no order.
 func (s *successions) all() []*shardSet {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.node.mu.RLock()
+	defer s.node.mu.RUnlock()
 	return slices.Collect(maps.Values(s.sets))
 }
 
-// remove gives up a member's state, and reports whether shards are known to have waited
-// for it. A node that has not waited tells the members that do, in the background.
-func (s *successions) remove(member string) (wasAwaited bool) {
-	if s.removeHere(member) {
-		return true
+// restore is called before the node joins. Node.mu is held.
+func (s *successions) restore(r *dirRecord) {
+	s.dir = r.ID
+	for name := range r.Shards {
+		s.setLocked(name)
 	}
-	var waiting []string
-	for _, m := range s.node.view().members {
-		for _, g := range m.profile.Generations {
-			if g.Has < g.Needs {
-				waiting, wasAwaited = append(waiting, m.Name), wasAwaited || slices.Contains(g.Awaited, member)
-			}
+	for name, set := range s.sets {
+		set.machine.Restore(r.ID, r.Shards[name])
+	}
+}
+
+// describe is called with each new profile. It passes the offers to the machines, and
+// adds their generations.
+func (s *successions) describe(p *profile) {
+	s.node.mu.Lock()
+	defer s.node.mu.Unlock()
+	p.Generations = make(map[string]succession.Generation)
+	for name, offer := range p.Shards {
+		set := s.setLocked(name)
+		set.machine.Open(offer.Runs)
+		if p.status() == Draining {
+			set.machine.Drain()
 		}
+		if g := set.machine.Generation(); g.Needs > 0 {
+			p.Generations[name] = g
+		}
+		signal(set.wake)
 	}
-	s.node.tasks.Go(func() {
-		task.ForEach(slices.Compact(waiting), maxCalls, func(_ int, name string) {
-			_, _ = giveUpQuery.Call(s.node.closing, s.node, name, []byte(member)) // one member suffices, and tells the others
-		})
-	})
-	return wasAwaited
+	if len(s.sets) > 0 {
+		p.Dir, p.Process = s.dir, s.node.store.Process
+	}
 }
 
-// giveUpQuery calls removeHere with a member's name.
-var giveUpQuery = Query[[]byte, bool]{Name: "\x00give up"}
+// read calls f with the lock held, when the machine has the current members.
+func (s *successions) read(set *shardSet, f func(*succession.Machine)) {
+	s.node.serving.roster.view() // builds it without the lock
+	s.node.mu.Lock()
+	defer s.node.mu.Unlock()
+	if v := s.node.serving.roster.view(); v != set.view {
+		set.view = v
+		set.machine.SetMembers(v.membersFor(set.name))
+	}
+	f(set.machine)
+}
 
-func (s *successions) removeHere(member string) (wasAwaited bool) {
-	s.update(func() {
-		for _, set := range s.sets {
-			wasAwaited = set.Remove(member) || wasAwaited
+// input is like read, but a step follows.
+func (s *successions) input(set *shardSet, f func(*succession.Machine)) {
+	s.read(set, func(m *succession.Machine) {
+		f(m)
+		if !set.isDriven {
+			set.isDriven = true
+			set.driver.Go(func() { s.drive(set) })
 		}
 	})
-	return wasAwaited
+	signal(set.wake)
 }
 
-// NoteStart implements runner.Succession.
-func (n shardsHost) NoteStart(name string) {
-	s := &n.serving.successions
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if set := s.sets[name]; !set.IsLive && !s.isFrozen {
-		set.NoteStart()
-		go s.publish()
-	}
-}
-
-// AwaitsNewest implements runner.Succession.
-func (n shardsHost) AwaitsNewest(name string) bool {
-	s, v := &n.serving.successions, n.serving.roster.view()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.setLocked(name).waitsIn(v)
-}
-
-func (set *shardSet) waitsIn(v *view) bool { return set.Waits() || len(set.unconsulted(v)) > 0 }
-
-// unconsulted returns the members that may have or know of a newer generation.
-func (set *shardSet) unconsulted(v *view) (members []*listed) {
-	if set.IsLive {
-		return nil
-	}
-	missing := set.Missing()
+// membersFor returns the members as the machine of a set needs them.
+func (v *view) membersFor(shards string) []succession.Member {
+	members := make([]succession.Member, len(v.members))
 	for i := range v.members {
 		m := &v.members[i]
-		mayKnow := m.profile.Generations[set.name].Needs > set.Has || slices.ContainsFunc(missing, m.keeper().Matches)
-		if mayKnow && m.Name != set.Self.Name && set.consulted[m.Name] != set.visitOf(m) {
-			members = append(members, m)
+		offer, isOpen := m.profile.Shards[shards]
+		members[i] = succession.Member{
+			Name: m.Name, Dir: m.profile.Dir, Process: m.profile.Process, IsStarting: m.Status == Starting, Drains: m.Status == Draining,
+			IsOpen: isOpen && m.Status != Visiting, Runs: offer.Runs, HasOffered: isOpen && !offer.Observes,
+			Generation: m.profile.Generations[shards],
 		}
 	}
 	return members
 }
 
-func (set *shardSet) visitOf(m *listed) visit {
-	g := m.profile.Generations[set.name]
-	return visit{m.profile.Process + 1, g.Has, g.Needs, set.Needs, set.Runs} // never the zero value
-}
-
-func (m *listed) keeper() succession.Keeper {
-	return succession.Keeper{Name: m.Name, Dir: m.profile.Dir}
-}
-
-// AwaitNewest implements runner.Succession.
-func (n shardsHost) AwaitNewest(ctx context.Context, name string) bool {
-	s := &n.serving.successions
-	for ctx.Err() == nil {
-		v := s.node.serving.roster.view()
-		if s.node.givesUpState() {
-			s.removeAbsent(name, v)
+// drive makes the steps of a machine, until that or the node is closed.
+func (s *successions) drive(set *shardSet) {
+	for s.node.closing.Err() == nil {
+		out, now, outdated := s.step(set)
+		if out.Publish {
+			s.publish()
 		}
-		s.mu.Lock()
-		set, changed := s.sets[name], s.changed
-		if !set.waitsIn(v) {
-			s.mu.Unlock()
-			return true
+		if out.IsClosed {
+			return
 		}
-		set.holds++
-		s.mu.Unlock()
+		s.carryOut(set, out, now)
+		var due <-chan time.Time
+		if out.Next != succession.Never {
+			due = time.After(out.Next - now)
+		}
+		if out.IsIdle {
+			outdated = nil
+		}
 		select {
-		case <-changed:
-		case <-v.outdated:
-		case <-ctx.Done():
+		case <-set.wake:
+		case <-outdated:
+		case <-due:
+		case <-s.node.closing.Done():
 		}
-		s.locked(func() { set.holds-- })
 	}
-	return false
+}
+
+// step makes a step. It also returns its time, and a channel that is closed when the
+// members have changed.
+func (s *successions) step(set *shardSet) (out succession.Output, now time.Duration, outdated <-chan struct{}) {
+	s.read(set, func(m *succession.Machine) {
+		if set.holds > 0 && s.node.givesUpState() {
+			for _, member := range m.Absent() {
+				m.Remove(member)
+			}
+		}
+		t := s.node.clock.now()
+		out, now, outdated = m.Step(succession.Time{Now: t.Now, Wall: t.Wall}), t.Now, set.view.outdated
+		close(set.stepped)
+		set.stepped = make(chan struct{})
+	})
+	return out, now, outdated
 }
 
 // givesUpState reports whether the program prefers old state to a wait.
 func (n *Node) givesUpState() bool { return n.conf.MayStartEmpty && !n.conf.StrictBootstrap }
 
-// removeAbsent gives up the state of the awaited members that are not in a view.
-func (s *successions) removeAbsent(name string, v *view) {
-	var absent []string
-	s.locked(func() { absent = s.sets[name].absent(v) })
-	if len(absent) > 0 {
-		s.update(func() {
-			for _, member := range absent {
-				s.sets[name].Remove(member)
-			}
-		})
+// publish stores and announces the standings.
+func (s *successions) publish() {
+	s.node.updateRecord(func(r *dirRecord) {
+		r.Shards = make(map[string]succession.Standing)
+		for name, set := range s.sets {
+			r.Shards[name] = set.machine.Standing()
+		}
+	})
+	s.node.serving.announce(func(*profile) {})
+}
+
+// start is called when the node has started, and for each set that is opened later.
+func (s *successions) start() {
+	for _, set := range s.all() {
+		s.input(set, (*succession.Machine).Follow)
 	}
 }
 
-// absent returns the names of the awaited members that are not in a view.
-func (set *shardSet) absent(v *view) []string {
-	return keeperNames(slices.DeleteFunc(set.Missing(), func(k succession.Keeper) bool {
-		return slices.ContainsFunc(v.members, func(m listed) bool { return m.keeper().Matches(k) })
-	}))
+// close is called when the node's shards have ended. Further calls wait for the first.
+func (s *successions) close() {
+	if s.isClosing.Swap(true) {
+		<-s.closed
+		return
+	}
+	defer close(s.closed)
+	n, sets := s.node, s.all()
+	if len(sets) == 0 {
+		return
+	}
+	for _, set := range sets {
+		voters := n.serving.group.Voters(set.name)
+		s.input(set, func(m *succession.Machine) { m.Close(voters) })
+	}
+	for _, set := range sets {
+		set.driver.Wait()
+	}
+	if n.started.Err() != nil { // otherwise the program may not have opened all its shards yet
+		n.mu.Lock()
+		maps.DeleteFunc(s.sets, func(_ string, set *shardSet) bool { return set.machine.IsObsolete() })
+		n.mu.Unlock()
+	}
+	s.publish()
+	signal(n.disk.urgent) // the rest of Close may not fit into a grace period
 }
 
-// A holdup says what a set of shards waits for on this node.
-type holdup struct {
-	isHeld  bool     // shards would start now
-	absent  []string // members that must return or be removed
-	sources []string // members whose answer or maps have not arrived
+// NoteStart implements runner.Succession.
+func (n shardsHost) NoteStart(name string) {
+	s := &n.serving.successions
+	s.input(s.find(name), (*succession.Machine).NoteStart)
 }
 
-// holdupOf describes the wait of a set. A node that does not wait repeats what a
-// member announces that runs the shards.
-func (s *successions) holdupOf(name string) (h holdup) {
-	v := s.node.view()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch set := s.sets[name]; {
-	case !set.Runs || !set.waitsIn(v):
-		h.absent = announcedAbsent(name, v)
-	case v.find(set.source) != nil:
-		h = holdup{isHeld: set.holds > 0, sources: []string{set.source}}
-	default:
-		h = holdup{isHeld: set.holds > 0, absent: set.absent(v)}
-		for _, m := range set.unconsulted(v) {
-			h.sources = append(h.sources, m.Name)
+// AwaitsNewest implements runner.Succession.
+func (n shardsHost) AwaitsNewest(name string) (waits bool) {
+	s := &n.serving.successions
+	s.read(s.find(name), func(m *succession.Machine) { waits = m.Waits() })
+	return waits
+}
+
+// AwaitNewest implements runner.Succession.
+func (n shardsHost) AwaitNewest(ctx context.Context, name string) bool {
+	s := &n.serving.successions
+	set := s.find(name)
+	s.input(set, func(*succession.Machine) { set.holds++ })
+	defer s.read(set, func(*succession.Machine) { set.holds-- })
+	for ctx.Err() == nil {
+		var waits bool
+		var stepped <-chan struct{}
+		s.read(set, func(m *succession.Machine) { waits, stepped = m.Waits(), set.stepped })
+		if !waits {
+			return true
+		}
+		select {
+		case <-stepped:
+		case <-ctx.Done():
 		}
 	}
-	return h
+	return false
 }
 
-// announcedAbsent returns some members for which those in a view wait, unless one of
-// these has the newest generation.
-func announcedAbsent(name string, v *view) []string {
-	var newest generation
-	var has uint64
-	for _, m := range v.members {
-		g := m.profile.Generations[name]
-		if has = max(has, g.Has); m.profile.Shards[name].Runs && g.Needs > newest.Needs {
-			newest = g
-		}
-	}
-	if has >= newest.Needs {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(newest.Awaited), func(member string) bool { return v.find(member) != nil })
+// holdupOf describes the wait of a set. isHeld says that shards would start on this
+// node otherwise.
+func (s *successions) holdupOf(name string) (h succession.Holdup, isHeld bool) {
+	set := s.find(name)
+	s.read(set, func(m *succession.Machine) { h, isHeld = m.Holdup(), set.holds > 0 && m.Waits() })
+	return h, isHeld
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/runner"
+	"github.com/memberlist/memberlist/internal/cluster/succession"
 )
 
 // ErrNotConfirmed is returned by Sync and Close if no other member has confirmed
@@ -88,7 +89,7 @@ func (n *Node) checkVotersStay() error {
 		return voter == n.conf.Name || isPresent && !a.Closing
 	}
 	for name, voters := range n.serving.group.RunningWithVoters {
-		if areOutvoted(voters, stays) {
+		if succession.AreOutvoted(voters, stays) {
 			return fmt.Errorf("%w: most of the voters %q of the shards %q have closed or failed", ErrNotConfirmed, voters, name)
 		}
 	}

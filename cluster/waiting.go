@@ -68,14 +68,14 @@ func (n *Node) reportWaits() {
 // that some would start on this node otherwise.
 func (n *Node) shardsWait(s *Shards) (isHeld bool, reason error) {
 	name := s.runner.Options().Name
-	switch h := n.serving.successions.holdupOf(name); {
-	case len(h.absent) > 0:
-		return h.isHeld, fmt.Errorf("the shards %q wait for members that ran longer and may have newer state: %s. "+
+	switch h, isHeld := n.serving.successions.holdupOf(name); {
+	case len(h.Absent) > 0:
+		return isHeld, fmt.Errorf("the shards %q wait for members that ran longer and may have newer state: %s. "+
 			"Start these members. To give their state up instead, %s",
-			name, someNames(h.absent), adviseRemoval(&n.conf, n.Self().Addr.String(), h.absent))
-	case len(h.sources) > 0:
-		return h.isHeld, fmt.Errorf("the shards %q wait until the newer maps of %s have arrived "+
-			"(if that does not end, check the network and Options.MaxBytes)", name, someNames(h.sources))
+			name, someNames(h.Absent), adviseRemoval(&n.conf, n.Self().Addr.String(), h.Absent))
+	case len(h.Sources) > 0:
+		return isHeld, fmt.Errorf("the shards %q wait until the newer maps of %s have arrived "+
+			"(if that does not end, check the network and Options.MaxBytes)", name, someNames(h.Sources))
 	}
 	return false, nil
 }

@@ -23,6 +23,7 @@ var pure = []string{
 	"internal/cluster/replica",
 	"internal/cluster/shards",
 	"internal/cluster/spread",
+	"internal/cluster/succession",
 	"internal/core/gossip",
 	"internal/core/outbox",
 	"internal/core/readiness",

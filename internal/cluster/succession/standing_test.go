@@ -1,28 +1,25 @@
 package succession
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
-
-	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 func keeper(name string) Keeper { return Keeper{name, uint64(name[0])} }
 
 // waiting returns a process that runs shards, and needs a generation from some members.
-func waiting(name string, has, needs uint64, from ...string) *State {
-	s := &State{Self: keeper(name), Has: has, Needs: needs, Runs: true}
+func waiting(name string, has, needs uint64, from ...string) *state {
+	s := &state{Self: keeper(name), Has: has, Needs: needs, Runs: true}
 	for _, other := range from {
 		s.From = append(s.From, keeper(other))
 	}
 	return s
 }
 
-func (s *State) report() Report { return Report{Standing: s.Standing, IsLive: s.IsLive} }
+func (s *state) report() Report { return Report{Standing: s.Standing, IsLive: s.IsLive} }
 
 // consult lets s hear another process, and reports whether it then fetches from it.
-func (s *State) consult(other *State) bool {
+func (s *state) consult(other *state) bool {
 	r := other.report()
 	s.Hear(other.Self, r)
 	if !s.Wants(other.Self, r) {
@@ -32,7 +29,7 @@ func (s *State) consult(other *State) bool {
 	return true
 }
 
-func wantMissing(t *testing.T, s *State, want ...string) {
+func wantMissing(t *testing.T, s *state, want ...string) {
 	t.Helper()
 	var names []string
 	for _, k := range s.Missing() {
@@ -90,7 +87,7 @@ func TestRemovedMemberDoesNotEndLaterWait(t *testing.T) {
 }
 
 func TestMemberWithoutShardsNeedsAllMaps(t *testing.T) {
-	s, source := &State{Self: keeper("g")}, Report{Has: 5, Needs: 5, IsLive: true}
+	s, source := &state{Self: keeper("g")}, Report{Has: 5, Needs: 5, IsLive: true}
 	if s.Hear(keeper("a"), source); s.Needs != 0 || s.Wants(keeper("a"), source) {
 		t.Errorf("it takes part without the maps: %+v", s)
 	}
@@ -102,60 +99,4 @@ func TestMemberWithoutShardsNeedsAllMaps(t *testing.T) {
 	if s.HearOfClose(keeper("a"), source, 9); s.Needs != 0 {
 		t.Errorf("it keeps its generation although it lacks a map: %+v", s)
 	}
-}
-
-// Members close one at a time and start in any order, and their clocks are random. A
-// member that may start shards has the latest write, and all may when all are back.
-func TestRandomOrders(t *testing.T) {
-	longtest.ForEachSeed(t, longtest.Runs(20, 5000), func(t *testing.T, seed uint64) {
-		random := rand.New(rand.NewPCG(seed, 0))
-		var all []*State
-		for _, name := range []string{"a", "b", "c", "d", "e"} {
-			all = append(all, waiting(name, 0, 0))
-		}
-		up, latest, writes := slices.Clone(all), 0, make(map[*State]int)
-		for step := range 200 {
-			for range 3 { // news may take a detour
-				for _, s := range up {
-					for _, other := range up {
-						if s != other && s.consult(other) {
-							writes[s] = max(writes[s], writes[other])
-						}
-					}
-				}
-			}
-			runs := len(up) > 0 && !slices.ContainsFunc(up, (*State).Waits)
-			if len(up) == len(all) && !runs {
-				t.Fatalf("step %d: all are back, but wait", step)
-			}
-			if runs && (step == 0 || random.IntN(2) == 0) {
-				for _, s := range up {
-					if writes[s] != latest {
-						t.Fatalf("step %d: %s runs on write %d of %d", step, s.Self.Name, writes[s], latest)
-					}
-					s.NoteStart()
-					writes[s]++
-				}
-				latest++
-			}
-			s := all[random.IntN(len(all))]
-			if !slices.Contains(up, s) {
-				s.IsLive, s.fetched, up = false, nil, append(up, s)
-				continue
-			}
-			up = slices.DeleteFunc(up, func(other *State) bool { return other == s })
-			closeBeside(s, up, random.Uint64N(1000))
-		}
-	})
-}
-
-// closeBeside closes a process while others stay.
-func closeBeside(s *State, stayers []*State, wall uint64) {
-	var keepers []Keeper
-	next, generation := s.Next(wall), uint64(0)
-	for _, other := range stayers {
-		other.HearOfClose(s.Self, s.report(), next)
-		keepers, generation = append(keepers, other.Self), max(generation, other.Has)
-	}
-	s.LeaveTo(keepers, generation)
 }

@@ -1,0 +1,189 @@
+package succession
+
+// This file finds out whether the shards go on without a member that closes. If so,
+// the member remembers who will have the newer state. If all members stop, it gets
+// their last writes instead, so that each can restart without the others.
+
+import (
+	"slices"
+	"time"
+)
+
+// An outlook says what another member does after this one has closed.
+type outlook uint8
+
+const (
+	ends      outlook = iota // it is gone, or drains and has no writes that this member lacks
+	hasMore                  // it drains or is gone, and may have such writes
+	observes                 // it stays, but runs no shards
+	catchesUp                // it stays, and may run shards when it has fetched from this member
+	goesOn                   // it stays, and may run shards
+)
+
+func (o outlook) stays() bool { return o >= observes }
+
+// successor is another member that has the shards open.
+type successor struct {
+	Member
+	outlook outlook
+	isBusy  bool   // another answer may have another outlook, and it may need this member until then
+	answer  Answer // the latest one
+}
+
+// survey asks the successors for their outlook, in rounds. Unless the shards go on in
+// any case, it repeats that for the busy ones, up to Options.LeaveTimeout.
+type survey struct {
+	voters     []string
+	successors []*successor // as they were listed at the beginning
+	next       uint64       // see Request.Next; 0 until the survey begins
+	deadline   time.Duration
+	pending    int           // successors whose outlook the round still lacks
+	roundAt    time.Duration // the beginning of the next round; Never during a round
+}
+
+func (m *Machine) stepClose(wall uint64) {
+	s := &m.survey
+	if s.next == 0 {
+		m.beginSurvey(wall)
+	}
+	if s.pending == 0 && s.roundAt == Never {
+		s.roundAt = m.now + m.opts.ProbeInterval/100
+		if m.now > s.deadline || s.isAny(goesOn) || !slices.ContainsFunc(s.successors, func(o *successor) bool { return o.isBusy }) {
+			m.endSurvey()
+			return
+		}
+	}
+	if m.now >= s.roundAt {
+		m.beginRound()
+	}
+	m.out.Next = s.roundAt
+}
+
+func (m *Machine) beginSurvey(wall uint64) {
+	s := &m.survey
+	s.next, s.deadline = m.state.Next(wall), m.now+m.opts.LeaveTimeout
+	// Also a member that is still starting asks, because others may have fetched from it.
+	matters := m.state.IsLive || m.state.Self.Dir != 0 || slices.Contains(s.voters, m.opts.Self)
+	if matters && m.hasDirs() {
+		for _, o := range m.others(func(o Member) bool { return o.IsOpen }) {
+			s.successors = append(s.successors, &successor{Member: o, isBusy: true})
+		}
+	}
+	m.beginRound()
+}
+
+func (m *Machine) beginRound() {
+	s := &m.survey
+	s.roundAt = Never
+	for _, o := range s.successors {
+		if o.isBusy {
+			m.ask(o.Member, s.next)
+			s.pending++
+		}
+	}
+}
+
+func (s *survey) find(name string) *successor {
+	return s.successors[slices.IndexFunc(s.successors, func(o *successor) bool { return o.Name == name })]
+}
+
+// note records the outlook of a successor in this round.
+func (s *survey) note(o *successor, outlook outlook, isBusy bool) {
+	o.outlook, o.isBusy = outlook, isBusy
+	s.pending--
+}
+
+func (m *Machine) surveyAnswered(name string, a Answer) {
+	s, o := &m.survey, m.survey.find(name)
+	o.answer, o.HasOffered = a, o.HasOffered || a.Report.Runs
+	if !m.state.IsLive {
+		m.state.Hear(o.Keeper, a.Report)
+	}
+	switch {
+	case a.Drains && a.Writes:
+		s.note(o, hasMore, true)
+	case a.Drains && m.state.Self.Dir != 0 && (m.state.Wants(o.Keeper, a.Report) || m.lacksLastWrites(o.Member, a.Report)):
+		m.out.Fetches = append(m.out.Fetches, m.newFetch(toClose, o.Member, a.Report, s.deadline))
+	case a.Drains:
+		s.note(o, ends, a.Fetches)
+	case !o.HasOffered && !o.IsStarting:
+		s.note(o, observes, a.Fetches)
+	case a.Fetches:
+		s.note(o, catchesUp, true)
+	default:
+		s.note(o, goesOn, false)
+	}
+}
+
+// lacksLastWrites reports whether this member and another one that stops are live, and
+// this one has not fetched from the other since the other's shards have ended.
+func (m *Machine) lacksLastWrites(o Member, r Report) bool {
+	return m.state.IsLive && r.IsLive && !m.final[o.Process]
+}
+
+func (m *Machine) surveyFetched(name string, isComplete bool) {
+	if s, o := &m.survey, m.survey.find(name); isComplete {
+		s.note(o, ends, o.answer.Fetches)
+	} else {
+		s.note(o, hasMore, true)
+	}
+}
+
+func (m *Machine) surveyUnanswered(name string, isGone bool) {
+	switch s, o := &m.survey, m.survey.find(name); {
+	case m.final[o.Process], o.Drains && !o.HasOffered:
+		s.note(o, ends, false)
+	case isGone && o.outlook == hasMore:
+		s.note(o, hasMore, false)
+	case isGone:
+		s.note(o, ends, false)
+	case o.Drains:
+		s.note(o, hasMore, true)
+	case o.HasOffered || o.IsStarting:
+		s.note(o, goesOn, false)
+	default:
+		s.note(o, observes, false)
+	}
+}
+
+// isAny reports whether a successor has an outlook, and the shards of those that stay
+// can confirm writes.
+func (s *survey) isAny(outlook outlook) bool {
+	stays := func(voter string) bool {
+		return slices.ContainsFunc(s.successors, func(o *successor) bool { return o.Name == voter && o.outlook.stays() })
+	}
+	return slices.ContainsFunc(s.successors, func(o *successor) bool { return o.outlook == outlook }) && !AreOutvoted(s.voters, stays)
+}
+
+// AreOutvoted reports whether the voters that do not stay are a majority. They could
+// restart the shards without any write that the others confirm from now on.
+func AreOutvoted(voters []string, stays func(string) bool) bool {
+	return len(slices.DeleteFunc(slices.Clone(voters), stays)) > len(voters)/2
+}
+
+// endSurvey notes the successors that may get newer state than this member has.
+func (m *Machine) endSurvey() {
+	s := &m.survey
+	var keepers []Keeper
+	var generation uint64
+	if m.state.IsLive {
+		generation = s.next
+	}
+	continues := s.isAny(goesOn) || s.isAny(catchesUp)
+	for _, o := range s.successors {
+		if (o.outlook == hasMore || continues && o.outlook.stays()) && m.keepsState(o) {
+			keepers = append(keepers, o.Keeper)
+		}
+		if o.outlook.stays() {
+			generation = max(generation, o.answer.Report.Has)
+		}
+	}
+	m.state.LeaveTo(keepers, generation)
+	m.phase = closed
+}
+
+// keepsState reports whether a successor stores the state of the shards. One that runs
+// none of them must have all maps for that.
+func (m *Machine) keepsState(o *successor) bool {
+	return m.opts.Maps.MayStore(o.Name, m.state.Runs) && (o.HasOffered || m.opts.Maps.HasAllMaps(o.Name))
+}

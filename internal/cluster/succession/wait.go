@@ -1,0 +1,54 @@
+package succession
+
+// This file says whether the shards wait, and why.
+
+import "slices"
+
+// Waits reports whether this member must not start vacant shards yet.
+func (m *Machine) Waits() bool { return m.state.Waits() || len(m.unconsulted()) > 0 }
+
+// A Holdup says what the shards wait for. It is empty if they do not wait.
+type Holdup struct {
+	Absent  []string // members that must return or be removed
+	Sources []string // members whose answer or maps have not arrived
+}
+
+// Holdup describes the wait. A member that runs no shards, or does not wait, repeats
+// what one announces that runs them.
+func (m *Machine) Holdup() (h Holdup) {
+	switch {
+	case !m.state.Runs || !m.Waits():
+		h.Absent = m.announcedAbsent()
+	case m.find(m.follower.source) != nil:
+		h.Sources = []string{m.follower.source}
+	default:
+		h.Absent = m.Absent()
+		for _, o := range m.unconsulted() {
+			h.Sources = append(h.Sources, o.Name)
+		}
+	}
+	return h
+}
+
+// Absent returns the names of the awaited keepers that are no members.
+func (m *Machine) Absent() []string {
+	return namesOf(slices.DeleteFunc(m.state.Missing(), func(k Keeper) bool {
+		return slices.ContainsFunc(m.members, func(o Member) bool { return o.Matches(k) })
+	}))
+}
+
+// announcedAbsent returns some keepers for which the members wait, unless a member has
+// the newest generation.
+func (m *Machine) announcedAbsent() []string {
+	var newest Generation
+	var has uint64
+	for _, o := range m.members {
+		if has = max(has, o.Generation.Has); o.Runs && o.Generation.Needs > newest.Needs {
+			newest = o.Generation
+		}
+	}
+	if has >= newest.Needs {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(newest.Awaited), func(name string) bool { return m.find(name) != nil })
+}
