@@ -42,6 +42,7 @@ func reportRatio(b *testing.B, unit string, n int, ours, other func(i int)) {
 func startOnLoopback(b *testing.B, name string, opts Options) *Node {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort, conf.LogOutput = name, "127.0.0.1", 0, 0, io.Discard
+	conf.MayStartEmpty = true // a first member starts at once
 	n := New(conf, opts)
 	if err := n.Start(b.Context()); err != nil {
 		b.Fatal(err)

@@ -54,5 +54,5 @@ func (m *MemberMap[T]) All() iter.Seq2[string, T] {
 // Watch returns the current values and then all changes, like Map.Watch. The
 // key of a Change is the name of the member.
 func (m *MemberMap[T]) Watch(ctx context.Context) iter.Seq[Change[T]] {
-	return watch[T](ctx, &m.handle)
+	return watch[T](m.watchKeys(ctx, ""))
 }

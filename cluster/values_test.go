@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
@@ -199,19 +198,6 @@ func TestLenAndPrefix(t *testing.T) {
 		}
 		wantProblem(t, c.nodes[1], diagnose.Undecodable, false) // only the matches were decoded
 	})
-}
-
-func BenchmarkPrefix(b *testing.B) {
-	m := OpenMap[account[int]](New(memberlist.DefaultLANConfig(), Options{}), "m")
-	m.space.Writes = entries.WriteOrdinary // as after Start
-	for i := range 100_000 {
-		mustSucceed(b, m.Put(fmt.Sprint(i/3, "/", i), account[int]{i, "name"}))
-	}
-	for b.Loop() {
-		if n := len(maps.Collect(m.Prefix("77/"))); n != 3 {
-			b.Fatalf("%d matches", n)
-		}
-	}
 }
 
 func plusOne(n int, _ bool) (int, error) { return n + 1, nil }

@@ -3,110 +3,152 @@ package cluster
 import (
 	"context"
 	"iter"
-	"slices"
-	"sync"
-	"time"
+	"math"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
-// subscription is what keyWatcher and subscriber have in common.
-type subscription struct {
-	ready chan struct{} // holds a token while there is something to read
-	ended chan struct{} // closed by end
-	once  sync.Once
+// Change is a changed key of a Map or MemberMap.
+type Change[T any] struct {
+	Key     string
+	Value   T
+	Deleted bool
+	Writer  string // the member that wrote the value or deleted it; may be empty if the value has expired
+
+	// Undecodable is true if the key has a value that does not fit T. Deleted
+	// is then true as well.
+	Undecodable bool
+
+	// Expired is true if the value's TTL has ended. Deleted is then true as well.
+	// If this node has missed the write that set the TTL, it sees only a deletion.
+	Expired bool
+
+	// EndOfSnapshot is true in one Change of [Map.WatchPrefix], which is about no
+	// key: its other fields are empty.
+	EndOfSnapshot bool
 }
 
-func newSubscription() *subscription {
-	return &subscription{ready: make(chan struct{}, 1), ended: make(chan struct{})}
+// Watch returns the current entries and then all changes. If a key changes
+// several times before the loop reads it, only its latest value is returned. A
+// key that was created and removed in that time may be left out. A value that cannot
+// be decoded is reported as Deleted and Undecodable.
+//
+// The subscription begins with the call of Watch, not with the loop. It ends
+// when ctx is done or the node is closed. The sequence can be ranged over once.
+func (m *Map[T]) Watch(ctx context.Context) iter.Seq[Change[T]] {
+	return watch[T](m.watchKeys(ctx, ""))
 }
 
-// end implements watcher.
-func (s *subscription) end() { s.once.Do(func() { close(s.ended) }) }
-
-// isOver reports whether end was called.
-func (s *subscription) isOver() bool {
-	select {
-	case <-s.ended:
-		return true
-	default:
-		return false
-	}
+// WatchPrefix is like Watch, but returns only the keys that begin with prefix, which
+// may be empty. Its cost depends on these keys, and hardly on the size of the map.
+//
+// After the current entries, it returns one Change with EndOfSnapshot. The loop has
+// then seen each key that this node had when WatchPrefix was called. If the map was not
+// loaded yet, that Change follows the loaded entries, when [Map.Wait] would return nil.
+// So it does not come before Start has returned, or during [ErrNotLoaded].
+func (m *Map[T]) WatchPrefix(ctx context.Context, prefix string) iter.Seq[Change[T]] {
+	w := m.watchKeys(ctx, prefix)
+	w.markWhenLoaded()
+	return watch[T](w)
 }
 
 // keyWatcher is the subscription of a map.
 type keyWatcher struct {
 	*subscription
-	keys replica.Watcher // changed keys that the loop has not read yet; guarded by Node.mu
+	h           *handle
+	ctx         context.Context // done after unsubscribe
+	unsubscribe func()
+	snapshot    []string        // the keys at the beginning that the loop has not read yet
+	keys        replica.Watcher // changed keys that the loop has not read yet; guarded by Node.mu
 }
 
-// changed implements watcher.
-func (w *keyWatcher) changed(_ time.Duration, c replica.Change) {
-	if w.keys.Add(c) {
-		signal(w.ready)
+// watchKeys subscribes to the keys that begin with prefix.
+func (h *handle) watchKeys(ctx context.Context, prefix string) *keyWatcher {
+	ctx, cancel := context.WithCancel(ctx)
+	n, w := h.node, &keyWatcher{subscription: newSubscription(), h: h, ctx: ctx}
+	add := func() { n.keyWatchersOf(h.space).add(prefix, w) }
+	remove := func() {
+		n.keyWatchersOf(h.space).remove(prefix, w)
+		cancel()
 	}
-}
-
-// next returns the next changed key with its value.
-func (w *keyWatcher) next(h *handle) (key string, v replica.Value, deleted, ok bool) {
-	h.node.mu.Lock()
-	defer h.node.mu.Unlock()
-	return w.keys.Next(h.space)
-}
-
-// watch implements Map.Watch and MemberMap.Watch.
-func watch[T any](ctx context.Context, h *handle) iter.Seq[Change[T]] {
-	w := &keyWatcher{subscription: newSubscription()}
-	unsubscribe := h.node.subscribe(ctx, h.space, w)
-	h.node.mu.Lock()
-	for key := range h.space.All { // the current entries come first
-		w.changed(0, replica.Change{Space: h.space, Key: key})
+	w.unsubscribe = n.register(ctx, add, remove, w.end)
+	snapshot := n.scan(h.space.ScanSorted(prefix, math.MaxInt))
+	w.snapshot = make([]string, 0, len(snapshot))
+	for key := range snapshot.All {
+		w.snapshot = append(w.snapshot, key)
 	}
-	h.node.mu.Unlock()
+	return w
+}
+
+// markWhenLoaded marks the end of the snapshot as soon as the node has the entries of
+// the other members. It does not wait.
+func (w *keyWatcher) markWhenLoaded() {
+	n, space := w.h.node, w.h.space
+	if w.h.err != nil {
+		return
+	}
+	isLoaded := func() bool { return !space.IsLoading() && n.store.HasData(space) }
+	isReady := n.started.Err() != nil
+	n.updateStore(func(*replica.Member, replica.Time) { isReady = isReady && isLoaded() }) // HasData can publish drafts
+	if isReady {
+		w.mark()
+		return
+	}
+	go func() {
+		if n.awaitStart(w.ctx) == nil && n.await(w.ctx, n.closing, isLoaded) == nil {
+			w.mark()
+		}
+	}()
+}
+
+// mark ends the snapshot after the keys that have changed so far.
+func (w *keyWatcher) mark() {
+	w.h.node.mu.Lock()
+	defer w.h.node.mu.Unlock()
+	w.keys.Mark()
+	signal(w.ready)
+}
+
+// next waits for the next key or mark. ok is false if the subscription has ended.
+func (w *keyWatcher) next() (next replica.Watched, ok bool) {
+	for !w.isOver() {
+		if next, ok = w.poll(); ok {
+			return next, true
+		}
+		select {
+		case <-w.ready:
+		case <-w.ended:
+		}
+	}
+	return next, false
+}
+
+// poll is like next, but returns false instead of waiting.
+func (w *keyWatcher) poll() (replica.Watched, bool) {
+	w.h.node.mu.Lock()
+	defer w.h.node.mu.Unlock()
+	if len(w.snapshot) == 0 {
+		w.snapshot = nil // frees memory
+		return w.keys.Next(w.h.space)
+	}
+	key := w.snapshot[0]
+	w.snapshot = w.snapshot[1:]
+	return w.keys.Read(w.h.space, key), true
+}
+
+// watch returns the decoded changes of a subscription.
+func watch[T any](w *keyWatcher) iter.Seq[Change[T]] {
 	return func(yield func(Change[T]) bool) {
-		defer unsubscribe()
-		for {
-			for key, stored, deleted, ok := w.next(h); ok; key, stored, deleted, ok = w.next(h) {
-				if w.isOver() {
-					return
-				}
-				c := Change[T]{Key: key, Deleted: deleted, Writer: stored.Writer}
-				if !deleted {
-					v, err := decodeValue[T](h, encoded{key, stored.Data, stored.Writer})
-					c.Value, c.Deleted, c.Undecodable = v, err != nil, err != nil
-				}
-				if !yield(c) {
-					return
-				}
+		defer w.unsubscribe()
+		for next, ok := w.next(); ok; next, ok = w.next() {
+			c := Change[T]{Key: next.Key, Deleted: next.Deleted, Writer: next.Value.Writer, Expired: next.Expired, EndOfSnapshot: next.IsMark}
+			if !c.Deleted && !c.EndOfSnapshot {
+				v, err := decodeValue[T](w.h, encoded{c.Key, next.Value.Data, c.Writer})
+				c.Value, c.Deleted, c.Undecodable = v, err != nil, err != nil
 			}
-			select {
-			case <-w.ready:
-			case <-w.ended:
+			if !yield(c) {
 				return
 			}
 		}
-	}
-}
-
-// subscribe registers a watcher until ctx is done, the node is closed or the
-// returned function is called.
-func (n *Node) subscribe(ctx context.Context, space *replica.Space, w watcher) (unsubscribe func()) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.closing.Err() != nil {
-		w.end()
-		return func() {}
-	}
-	n.watchers[space] = append(n.watchers[space], w)
-	remove := func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.watchers[space] = slices.DeleteFunc(n.watchers[space], func(other watcher) bool { return other == w })
-		w.end()
-	}
-	stop := context.AfterFunc(ctx, remove)
-	return func() {
-		stop()
-		remove()
 	}
 }

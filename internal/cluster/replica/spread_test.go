@@ -214,8 +214,8 @@ func TestWatcherForgetsKeysThatCameAndWent(t *testing.T) {
 			w.Add(c)
 		}
 	}
-	if key, _, deleted, _ := w.Next(g.spaces[0]); key != "known" || !deleted || len(w.unread) > 2*minUnreadKeys {
-		t.Errorf("the first of %d keys is %q", len(w.unread), key)
+	if first, _ := w.Next(g.spaces[0]); first.Key != "known" || !first.Deleted || w.unread.Len() > 2*minUnreadKeys {
+		t.Errorf("the first of %d keys is %q", w.unread.Len(), first.Key)
 	}
 }
 

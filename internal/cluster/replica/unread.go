@@ -1,69 +1,10 @@
 package replica
 
 import (
-	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 )
-
-// minUnreadKeys is the number of unread keys up to which a Watcher keeps all.
-// So few take little memory, and are not worth a pass over them.
-const minUnreadKeys = 1024
-
-// Watcher holds the changed keys that an application has not read yet. If a key
-// has changed several times, Watcher holds it once. The zero value is ready for
-// use.
-type Watcher struct {
-	unread []string        // in the order of their first change
-	had    map[string]bool // for the same keys: whether they had a value before that change
-	kept   int             // number of keys after the latest call of shorten
-}
-
-// Add records that a key has changed. It returns false if the key is already
-// waiting to be read.
-func (w *Watcher) Add(c Change) bool {
-	if _, waiting := w.had[c.Key]; waiting {
-		return false
-	}
-	if w.had == nil {
-		w.had = make(map[string]bool)
-	}
-	if len(w.unread) >= 2*w.kept+minUnreadKeys {
-		w.shorten(c.Space)
-	}
-	w.had[c.Key] = c.Had
-	w.unread = append(w.unread, c.Key)
-	return true
-}
-
-// shorten removes the keys that were created and deleted again before the
-// application has read them. Otherwise their number would have no limit.
-func (w *Watcher) shorten(sp *Space) {
-	w.unread = slices.DeleteFunc(w.unread, func(key string) bool {
-		_, has := sp.Get(key)
-		needless := !w.had[key] && !has
-		if needless {
-			delete(w.had, key)
-		}
-		return needless
-	})
-	w.kept = len(w.unread)
-}
-
-// Next returns the next changed key with its current value. deleted is true if
-// the key has no value any more. ok is false if there is no changed key.
-func (w *Watcher) Next(sp *Space) (key string, v Value, deleted, ok bool) {
-	if len(w.unread) == 0 {
-		*w = Watcher{} // frees memory
-		return "", v, false, false
-	}
-	key = w.unread[0]
-	w.unread = w.unread[1:]
-	delete(w.had, key)
-	v, deleted = sp.Lookup(key)
-	return key, v, deleted, true
-}
 
 // The limits for the unread messages of a subscriber. Above them, the oldest
 // messages are dropped.

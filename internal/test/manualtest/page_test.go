@@ -149,16 +149,18 @@ func share(node *cluster.Node, demand *cluster.MemberMap[int], limit, asked int)
 	return max(1, limit*own/total), demand.Set(own)
 }
 
-// saveNote returns nil when the note is durable.
-func saveNote(ctx context.Context, node *cluster.Node, tenant, id, text string) error {
-	notes := cluster.OpenMap[string](node, "notes/"+tenant) // the same map in each call
-	if err := notes.Put(id, text); err != nil {             // the first call loads it
+// addNote returns nil when the note is durable.
+func addNote(ctx context.Context, node *cluster.Node, notes *cluster.Map[string], tenant, id, text string) error {
+	if err := notes.Put(prefixOf(tenant)+id, text); err != nil {
 		return err
 	}
 	return node.Sync(ctx)
 }
 
-// readNote uses Lookup, because Get cannot report that the map is not loaded.
-func readNote(node *cluster.Node, tenant, id string) (text string, ok bool, err error) {
-	return cluster.OpenMap[string](node, "notes/"+tenant).Lookup(id)
+// listNotes returns the keys and texts of a tenant's notes, sorted by key.
+func listNotes(notes *cluster.Map[string], tenant string) iter.Seq2[string, string] {
+	return notes.Prefix(prefixOf(tenant))
 }
+
+// prefixOf escapes the name, so that no tenant's prefix begins with another's.
+func prefixOf(tenant string) string { return url.PathEscape(tenant) + "/" }

@@ -54,11 +54,11 @@ type receivedMessage struct {
 func (d *shared) read() {
 	for kind := range d.watchers {
 		for {
-			key, v, deleted, ok := d.watchers[kind].Next(d.spaces[kind])
+			next, ok := d.watchers[kind].Next(d.spaces[kind])
 			if !ok {
 				break
 			}
-			d.readChange(kind, key, keyVersion{v, deleted})
+			d.readChange(kind, next.Key, keyVersion{next.Value, next.Deleted})
 		}
 	}
 	now := d.time().Now
