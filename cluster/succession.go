@@ -23,8 +23,9 @@ type successions struct {
 	isClosing atomic.Bool
 	closed    chan struct{} // closed when Close has noted who goes on
 
-	dir  uint64               // the ID of the data directory, or 0
-	sets map[string]*shardSet // by name
+	dir      uint64               // the ID of the data directory, or 0
+	isNewDir bool                 // no Start of an earlier process has succeeded with it
+	sets     map[string]*shardSet // by name
 }
 
 // shardSet is a machine and the state of its driver.
@@ -56,7 +57,7 @@ func (s *successions) setLocked(name string) *shardSet {
 			Name: name, Self: n.conf.Name, ProbeInterval: n.probeInterval(), LeaveTimeout: n.opts.LeaveTimeout,
 			Maps: storedMaps{n.store}, Rand: n.rand,
 		})
-		m.Restore(s.dir, succession.Standing{})
+		m.Restore(s.dir, succession.Standing{}, s.isNewDir && !n.givesUpState())
 		s.sets[name] = &shardSet{name: name, machine: m, stepped: make(chan struct{}), wake: make(chan struct{}, 1)}
 	}
 	return s.sets[name]
@@ -86,12 +87,13 @@ func (s *successions) all() []*shardSet {
 
 // restore is called before the node joins. Node.mu is held.
 func (s *successions) restore(r *dirRecord) {
-	s.dir = r.ID
+	s.dir, s.isNewDir = r.ID, r.Unstarted
 	for name := range r.Shards {
 		s.setLocked(name)
 	}
 	for name, set := range s.sets {
-		set.machine.Restore(r.ID, r.Shards[name])
+		standing, wasOpen := r.Shards[name] // a restart does not end the wait of a new directory
+		set.machine.Restore(r.ID, standing, (r.Unstarted || wasOpen) && !s.node.givesUpState())
 	}
 }
 
@@ -159,6 +161,7 @@ func (v *view) membersFor(shards string) []succession.Member {
 // drive makes the steps of a machine, until that or the node is closed.
 func (s *successions) drive(set *shardSet) {
 	for s.node.closing.Err() == nil {
+		s.countSeeds(set)
 		out, now, outdated := s.step(set)
 		if out.Publish {
 			s.publish()
@@ -180,6 +183,22 @@ func (s *successions) drive(set *shardSet) {
 		case <-due:
 		case <-s.node.closing.Done():
 		}
+	}
+}
+
+// countSeeds tells a machine that waits for the seeds which ones are missing, unless the
+// announcement of a member may still be on its way. No event shows a change of the seeds,
+// but such a machine makes a step in each probe interval.
+func (s *successions) countSeeds(set *shardSet) {
+	n, awaitsSeeds := s.node, false
+	s.read(set, func(m *succession.Machine) { awaitsSeeds = m.AwaitsSeeds() })
+	if !awaitsSeeds || n.started.Err() == nil {
+		return
+	}
+	missing, total := n.joiner().MissingSeeds()
+	n.host.Load().AwaitEvents(n.closing)
+	if len(shardsHost{n}.Newcomers()) == 0 {
+		s.read(set, func(m *succession.Machine) { m.SetSeeds(missing, total) })
 	}
 }
 
@@ -216,8 +235,12 @@ func (s *successions) publish() {
 
 // start is called when the node has started, and for each set that is opened later.
 func (s *successions) start() {
-	for _, set := range s.all() {
+	sets := s.all()
+	for _, set := range sets {
 		s.input(set, (*succession.Machine).Follow)
+	}
+	if len(sets) > 0 {
+		s.publish() // the directory remembers the open sets, even without a standing
 	}
 }
 

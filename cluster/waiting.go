@@ -76,6 +76,10 @@ func (n *Node) shardsWait(s *Shards) (isHeld bool, reason error) {
 	case len(h.Sources) > 0:
 		return isHeld, fmt.Errorf("the shards %q wait until the newer maps of %s have arrived "+
 			"(if that does not end, check the network and Options.MaxBytes)", name, someNames(h.Sources))
+	case len(h.Seeds) > 0:
+		return isHeld, fmt.Errorf("the shards %q wait for a majority of the seeds, because this member's data directory is new, "+
+			"and a stopped seed may have their state. No member runs at %s. Start these seeds, or remove them from Options.Seeds. "+
+			"To give their state up instead, set Config.MayStartEmpty without StrictBootstrap", name, someNames(h.Seeds))
 	}
 	return false, nil
 }

@@ -1,6 +1,7 @@
 package replica
 
-// This file compares which maps two members have, by their announcements.
+// This file describes a member's maps as a whole, and compares which ones two members
+// have, by their announcements.
 
 import "slices"
 
@@ -20,6 +21,11 @@ func (m *Member) HasAnyMap(name string) bool {
 		}
 	}
 	return a.HasMany || m.hasMaps()
+}
+
+// DigestOfMaps returns a digest of the entries in all maps of this member.
+func (m *Member) DigestOfMaps() uint64 {
+	return m.summarize(slices.DeleteFunc(slices.Clone(m.opened), func(sp *Space) bool { return sp.Kind != Map }))
 }
 
 func (m *Member) hasMaps() bool {

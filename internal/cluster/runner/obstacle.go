@@ -45,7 +45,7 @@ func (s situation) obstacle() string {
 	case len(s.running) > 0:
 		return "they have not ended on " + someNames(s.running)
 	case s.isHeld:
-		return "they wait for the newer state of a member that ran longer"
+		return "they wait for a member that may have newer state"
 	case s.isFetching && len(s.late) == 0:
 		return "the changes of maps have not arrived from all members"
 	case voters != "":

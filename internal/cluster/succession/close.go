@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// jointTime is the time within which the members of a joint stop begin to drain.
+// Signals that an operator or an orchestrator sends together rarely differ by more.
+const jointTime = time.Second
+
 // An outlook says what another member does after this one has closed.
 type outlook uint8
 
@@ -34,6 +38,9 @@ type successor struct {
 // any case, it repeats that for the busy ones, up to Options.LeaveTimeout.
 type survey struct {
 	voters     []string
+	jointUntil time.Duration // jointTime after this member has begun to drain; 0 before
+	digest     uint64        // of the maps when the shards had ended
+
 	successors []*successor // as they were listed at the beginning
 	next       uint64       // see Request.Next; 0 until the survey begins
 	deadline   time.Duration
@@ -44,6 +51,10 @@ type survey struct {
 func (m *Machine) stepClose(wall uint64) {
 	s := &m.survey
 	if s.next == 0 {
+		if m.mayBecomeJoint() {
+			m.out.Next = min(s.jointUntil, m.now+m.opts.ProbeInterval/20) // no input shows a write
+			return
+		}
 		m.beginSurvey(wall)
 	}
 	if s.pending == 0 && s.roundAt == Never {
@@ -57,6 +68,20 @@ func (m *Machine) stepClose(wall uint64) {
 		m.beginRound()
 	}
 	m.out.Next = s.roundAt
+}
+
+// mayBecomeJoint reports whether the survey should wait, because it would end with a
+// note now, but the other members may be about to drain. Once this member has exited,
+// it cannot learn that they have written nothing more. A write ends the wait, so that it
+// does not slow down the deploys of a busy cluster.
+func (m *Machine) mayBecomeJoint() bool {
+	isAny := func(wanted func(Member) bool) bool {
+		return slices.ContainsFunc(m.members, func(o Member) bool { return o.Name != m.opts.Self && o.IsOpen && wanted(o) })
+	}
+	return m.now < m.survey.jointUntil && m.state.Self.Dir != 0 && m.state.Has > 0 && !m.state.Waits() &&
+		isAny(func(o Member) bool { return o.HasOffered && !o.Drains }) &&
+		isAny(func(o Member) bool { return m.opts.Maps.MayStore(o.Name, m.state.Runs) }) &&
+		m.opts.Maps.DigestOfMaps() == m.survey.digest
 }
 
 func (m *Machine) beginSurvey(wall uint64) {
@@ -178,7 +203,9 @@ func (m *Machine) endSurvey() {
 			generation = max(generation, o.answer.Report.Has)
 		}
 	}
-	m.state.LeaveTo(keepers, generation)
+	if generation > 0 || !m.AwaitsSeeds() { // otherwise the note would invent a generation, and so end the wait
+		m.state.LeaveTo(keepers, generation)
+	}
 	m.phase = closed
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // TestHistories starts, closes and kills members at random, with random delays and
-// clocks. One shard moves among them and writes. It checks that:
+// clocks. Some have new data directories. One shard moves among them and writes. It checks that:
 //
 //   - The shard starts only with all writes.
 //   - A member that closes without a note has all writes, and no member that it has
@@ -57,9 +57,19 @@ func newHistory(t *testing.T, seed uint64) *history {
 		}
 		return 1 + h.upTo(time.Millisecond, 50*time.Millisecond)
 	}
-	h.exited = h.noteExit
+	h.exited, h.seeds = h.noteExit, h.names
 	h.startAll()
+	h.sleep(3 * interval) // all hear of the first generation
+	h.addNewMembers()
 	return h
+}
+
+// addNewMembers adds members that have never run. They are at most half of the seeds.
+func (h *history) addNewMembers() {
+	added := []string{"x", "y"}[:h.rand.IntN(3)]
+	numSeeds := len(h.names) + h.rand.IntN(1+len(added))
+	h.names = slices.Concat(h.names, added)
+	h.seeds = h.names[:numSeeds]
 }
 
 // upTo returns a random time below one of the limits.
@@ -129,7 +139,7 @@ func (h *history) noteExit(p *process) {
 	if len(stayers) > 0 {
 		stayers[h.rand.IntN(len(stayers))].merge(p.volume)
 	}
-	if p.standing.Waits() {
+	if p.standing.Waits() || p.standing.Needs == 0 { // it will wait for members, or for the seeds
 		return
 	}
 	h.unaware[p.Name] = nil

@@ -18,13 +18,15 @@ type Options struct {
 	Rand          *rand.Rand
 }
 
-// Maps compares the maps of this member with those of another one.
+// Maps describes the maps of this member, and compares them with another member's.
 type Maps interface {
 	// HasAllMaps reports whether this member has maps, and the other lists them all.
 	HasAllMaps(member string) bool
 	// MayStore reports whether the other member has a data directory, and may
 	// have a map of this one. With orAny, every map that it may have counts.
 	MayStore(member string, orAny bool) bool
+	// DigestOfMaps returns a number that changes with the entries of this member.
+	DigestOfMaps() uint64
 }
 
 // Member is what a living member announces about itself and the shards.
@@ -106,6 +108,7 @@ type Machine struct {
 	isOpen  bool     // otherwise the standing is not announced, and makes no other member wait
 	drains  bool
 
+	seeds    seeds
 	follower follower
 	survey   survey
 	final    map[uint64]bool // closing processes whose last writes this member has
@@ -122,8 +125,10 @@ func New(opts Options) *Machine {
 }
 
 // Restore gives the machine the ID of a data directory, and the standing in it.
-// It must precede Follow and all requests.
-func (m *Machine) Restore(dir uint64, s Standing) {
+// It must precede Follow and all requests. isNew says that the seeds may have
+// state of which the directory has never heard.
+func (m *Machine) Restore(dir uint64, s Standing, isNew bool) {
+	m.seeds.areAwaited = isNew
 	m.stored, s.Runs = s, s.Runs || m.state.Runs
 	m.state.Self.Dir, m.state.Standing = dir, s
 	m.updateAnnounced()
@@ -161,7 +166,7 @@ func (m *Machine) Drain() { m.drains = true }
 // those of the shards, if they have a quorum.
 func (m *Machine) Close(voters []string) {
 	if m.phase < closing {
-		m.phase, m.survey.voters = closing, voters
+		m.phase, m.survey.voters, m.survey.digest = closing, voters, m.opts.Maps.DigestOfMaps()
 	}
 }
 
@@ -203,6 +208,10 @@ func (m *Machine) Fetched(f Fetch, isComplete bool) {
 // Step returns what the inputs so far and the time call for.
 func (m *Machine) Step(t Time) Output {
 	m.now, m.out.Next = t.Now, Never
+	m.stepSeeds()
+	if m.drains && m.survey.jointUntil == 0 {
+		m.survey.jointUntil = m.now + min(jointTime, m.opts.LeaveTimeout)
+	}
 	switch m.phase {
 	case following:
 		m.stepFollow()

@@ -34,6 +34,8 @@ func (s *scenario) do(words []string) {
 	switch command, args := words[0], words[1:]; command {
 	case "voters":
 		s.voters = args
+	case "seeds":
+		s.seeds = args
 	case "cluster": // starts members silently, and lets the first one run the shards for a while
 		s.trace = func(string, ...any) {}
 		for _, name := range args {

@@ -5,12 +5,37 @@ package succession
 import "slices"
 
 // Waits reports whether this member must not start vacant shards yet.
-func (m *Machine) Waits() bool { return m.state.Waits() || len(m.unconsulted()) > 0 }
+func (m *Machine) Waits() bool { return m.state.Waits() || m.AwaitsSeeds() || len(m.unconsulted()) > 0 }
+
+// seeds is what a member with a new data directory knows about its seeds.
+type seeds struct {
+	areAwaited  bool // until a majority is found to know of no generation
+	hasMajority bool
+	missing     []string
+}
+
+// AwaitsSeeds reports whether a stopped seed may have state of which this member has
+// not heard. The caller must then call SetSeeds before each step.
+func (m *Machine) AwaitsSeeds() bool { return m.seeds.areAwaited && m.state.Needs == 0 }
+
+// SetSeeds records which of how many seeds are no members. SetMembers must have had the
+// announcements of the other seeds.
+func (m *Machine) SetSeeds(missing []string, total int) {
+	m.seeds.missing, m.seeds.hasMajority = missing, len(missing) == 0 || 2*len(missing) < total
+}
+
+// stepSeeds ends the wait for the seeds for good, so one that stops later does not renew it.
+func (m *Machine) stepSeeds() {
+	if m.AwaitsSeeds() && m.seeds.hasMajority && len(m.unconsulted()) == 0 {
+		m.seeds.areAwaited = false
+	}
+}
 
 // A Holdup says what the shards wait for. It is empty if they do not wait.
 type Holdup struct {
 	Absent  []string // members that must return or be removed
 	Sources []string // members whose answer or maps have not arrived
+	Seeds   []string // missing seeds, of which some must start
 }
 
 // Holdup describes the wait. A member that runs no shards, or does not wait, repeats
@@ -21,6 +46,8 @@ func (m *Machine) Holdup() (h Holdup) {
 		h.Absent = m.announcedAbsent()
 	case m.find(m.follower.source) != nil:
 		h.Sources = []string{m.follower.source}
+	case m.AwaitsSeeds() && len(m.unconsulted()) == 0:
+		h.Seeds = m.seeds.missing
 	default:
 		h.Absent = m.Absent()
 		for _, o := range m.unconsulted() {

@@ -30,6 +30,7 @@ type world struct {
 	volumes   map[string]*volume
 	up        []*process // sorted by name
 	voters    []string
+	seeds     []string
 	processes uint64
 	writes    int
 }
@@ -63,11 +64,16 @@ type listing struct {
 	version uint64
 }
 
-// allMaps is the Maps of members that all have the same maps and a data directory.
-type allMaps struct{}
+// A volume implements Maps. All members have the same maps.
+func (*volume) HasAllMaps(string) bool     { return true }
+func (*volume) MayStore(string, bool) bool { return true }
 
-func (allMaps) HasAllMaps(string) bool     { return true }
-func (allMaps) MayStore(string, bool) bool { return true }
+func (v *volume) DigestOfMaps() (numWrites uint64) {
+	for i := range v.data.BitLen() {
+		numWrites += uint64(v.data.Bit(i))
+	}
+	return numWrites
+}
 
 func newWorld(seed uint64) *world {
 	return &world{
@@ -106,8 +112,8 @@ func (w *world) start(name string) *process {
 		w.volumes[name] = &volume{Name: name, Dir: w.processes}
 	}
 	p := &process{volume: w.volumes[name], view: make(map[string]listing), isUp: true}
-	p.Machine = New(Options{Name: "s", Self: name, ProbeInterval: interval, LeaveTimeout: leaveTimeout, Maps: allMaps{}, Rand: w.rand})
-	p.Restore(p.Dir, p.standing)
+	p.Machine = New(Options{Name: "s", Self: name, ProbeInterval: interval, LeaveTimeout: leaveTimeout, Maps: p.volume, Rand: w.rand})
+	p.Restore(p.Dir, p.standing, true)
 	p.Open(true)
 	p.own.Member = Member{Keeper: p.Keeper, Process: w.processes, IsStarting: true, IsOpen: true, Runs: true, HasOffered: true}
 	for _, other := range w.up {
@@ -169,6 +175,9 @@ func (w *world) input(p *process, f func()) {
 		return
 	}
 	f()
+	if p.AwaitsSeeds() && !p.own.IsStarting {
+		p.SetSeeds(slices.DeleteFunc(slices.Clone(w.seeds), func(name string) bool { return p.view[name].Process != 0 }), len(w.seeds))
+	}
 	out := p.Step(Time{Now: w.now, Wall: uint64(w.now.Milliseconds()) + p.wallErr})
 	if out.Publish {
 		p.standing = p.Standing()

@@ -19,6 +19,12 @@
 // then receives all writes, so it has each generation that it hears of, and never
 // waits again.
 //
+// A member with a new data directory has heard of nothing, and looks the same in
+// a first deploy as after a stop of all others. So a second rule applies to it:
+//
+//	It starts no vacant shard until it has heard of a generation, or a majority
+//	of its seeds are members and know of none.
+//
 // The files are:
 //
 //	standing   what a member has and needs, and how a report changes that
@@ -27,7 +33,7 @@
 //	follow     a member that is not live asks others, and fetches from them
 //	close      a member that closes finds out who goes on
 //	answer     the other side of both
-//	wait       whether the shards wait, and why
+//	wait       whether the shards wait, and why; the second rule
 //
 // The files in testdata show the messages of stops and restarts. TestHistories
 // checks the rule under random orders of messages, stops and starts.
