@@ -53,6 +53,7 @@ const (
 	CodeStoreFull      Code = "store_full"      // shared data has reached its limit in memory
 	CodeTopicsFull     Code = "topics_full"     // messages of topics have reached their limit
 	CodeInvalidName    Code = "invalid_name"    // a map or topic could not be opened
+	CodeMapNotLoaded   Code = "map_not_loaded"  // a map cannot be loaded, because members that may have it are unreachable
 	CodeUndecodable    Code = "undecodable"     // a value or message does not fit the type of its map or topic
 	CodeQueriesDropped Code = "queries_dropped" // too many queries arrive, or their handlers hang
 	CodeKeysNotStored  Code = "keys_not_stored" // changed encryption keys could not be stored

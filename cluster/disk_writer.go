@@ -58,6 +58,13 @@ func (d *disk) All() (all iter.Seq[[]byte]) {
 	return all
 }
 
+// AllNames implements journal.Source.
+func (d *disk) AllNames() []string {
+	d.node.mu.RLock()
+	defer d.node.mu.RUnlock()
+	return d.node.store.AllNames()
+}
+
 // run stores changes until closeDisk is called.
 func (d *disk) run(folder *journal.Folder) {
 	defer close(d.closed)

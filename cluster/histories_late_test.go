@@ -4,18 +4,21 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // TestHistoriesOfLateMaps plays random histories in which members open maps at their
-// first request, while one member at a time is replaced or cut off. The model must
-// explain each read, and a process that opens a map knows all its confirmed changes.
+// first request, while one member at a time is replaced or cut off, workers vanish, and
+// zones are lost. The model must explain each read, and a process that opens a map knows
+// all its confirmed changes. In the end, each member can open a new map.
 func TestHistoriesOfLateMaps(t *testing.T) {
 	t.Parallel()
 	longtest.ForEachSeed(t, longtest.Runs(4, 100), func(t *testing.T, seed uint64) {
@@ -39,6 +42,9 @@ type lateHistory struct {
 	processes map[*cluster.Node]*lateProcess
 	cutOff    string    // the member that is, or ""
 	failedAt  time.Time // when a member has last failed for good
+	lostDirs  []string  // those with a data directory that are not removed yet
+	zones     map[string]string
+	zoneCount int
 	hostCount int
 	log       []string
 }
@@ -53,10 +59,17 @@ type lateProcess struct {
 func newLateHistory(s *site, seed uint64) *lateHistory {
 	h := &lateHistory{
 		site: s, r: rand.New(rand.NewPCG(seed, 0)), model: model{changes: make(map[string][]*change)},
-		confirmed: knowledge{}, processes: make(map[*cluster.Node]*lateProcess),
+		confirmed: knowledge{}, processes: make(map[*cluster.Node]*lateProcess), zones: make(map[string]string),
 	}
-	if h.r.IntN(2) == 0 {
-		s.opts.Dir = "/data"
+	h.zoneCount = 1 + h.r.IntN(3)
+	s.configure = func(conf *memberlist.Config) { conf.Zone = h.zones[conf.Name] }
+	// None, about half or all of the hosts have a data directory, but no worker.
+	lacksDir, share := make(map[string]bool), h.r.IntN(3)
+	s.opts.Dir, s.hasNoDir = "/data", func(name string) bool {
+		if _, ok := lacksDir[name]; !ok {
+			lacksDir[name] = strings.HasPrefix(name, "worker") || h.r.IntN(2) >= share
+		}
+		return lacksDir[name]
 	}
 	if h.r.IntN(3) == 0 {
 		s.prepare = openTooMany
@@ -80,9 +93,13 @@ func (h *lateHistory) check(name string, err error) {
 	}
 }
 
-func (h *lateHistory) addHost() (name string) {
+func (h *lateHistory) addHost() string { return h.add("n") }
+
+func (h *lateHistory) add(role string) (name string) {
 	h.hostCount++
-	name = fmt.Sprint("n", h.hostCount)
+	name = fmt.Sprint(role, h.hostCount)
+	h.zones[name] = fmt.Sprint("zone", h.r.IntN(h.zoneCount))
+	h.logf("%s: starts in %s; it has a data directory: %v", name, h.zones[name], !h.hasNoDir(name))
 	h.start(name)
 	return name
 }
@@ -99,10 +116,14 @@ func (h *lateHistory) play() {
 	for range lateSteps {
 		name := h.names()[h.r.IntN(len(h.nodes))]
 		switch n := h.r.IntN(100); {
-		case n < 88:
-			h.request(name, tenant(h.r.IntN(lateTenants)), lateKeys[h.r.IntN(len(lateKeys))])
+		case n < 86:
+			h.randomRequest(name)
 		case h.cutOff != "":
 			h.heal()
+		case n < 87:
+			h.runWorkers()
+		case n < 88:
+			h.loseZone(h.zones[name])
 		case n < 90:
 			h.logf("%s: cut off", name)
 			h.cutOff = name
@@ -113,11 +134,80 @@ func (h *lateHistory) play() {
 		}
 	}
 	h.heal()
+	h.checkPlacement()
+	for _, name := range h.lostDirs {
+		_ = h.nodes[h.names()[0]].Memberlist().ForceRemove(name) // it may be forgotten
+	}
+	h.lostDirs = nil
+	time.Sleep(time.Until(h.failedAt.Add(giveUpTime)))
 	reader := h.addHost()
+	for _, name := range h.names() {
+		h.check(name, h.open(name, "new on "+name).Put("n", 1))
+	}
 	for i := range lateTenants {
 		for _, key := range lateKeys {
 			if _, ok := h.read(reader, tenant(i), key); !ok {
 				h.check(reader, cluster.ErrNotLoaded)
+			}
+		}
+	}
+}
+
+// giveUpTime is how long a member without a data directory may block maps.
+const giveUpTime = 6 * time.Minute
+
+func (h *lateHistory) randomRequest(name string) {
+	h.request(name, tenant(h.r.IntN(lateTenants)), lateKeys[h.r.IntN(len(lateKeys))])
+}
+
+// runWorkers lets more workers lose their hosts than there are members, one at a time.
+func (h *lateHistory) runWorkers() {
+	for range len(h.nodes) + 1 {
+		name := h.add("worker")
+		h.randomRequest(name)
+		h.logf("%s: is lost", name)
+		h.lose(name)
+		h.noteFailure(name)
+	}
+}
+
+// loseZone replaces the hosts of a zone, unless they are the majority.
+func (h *lateHistory) loseZone(zone string) {
+	lost := slices.DeleteFunc(h.names(), func(name string) bool { return h.zones[name] != zone })
+	if 2*len(lost) > len(h.nodes) {
+		return
+	}
+	time.Sleep(time.Minute) // Sync does not wait for another zone
+	h.checkPlacement()
+	h.logf("%v are lost with %s", lost, zone)
+	h.loseTogether(lost...)
+	for _, name := range lost {
+		h.noteFailure(name)
+		h.addHost()
+	}
+}
+
+// noteFailure records that a member has failed for good.
+func (h *lateHistory) noteFailure(name string) {
+	h.failedAt = time.Now()
+	if !h.hasNoDir(name) {
+		h.lostDirs = append(h.lostDirs, name)
+	}
+}
+
+// checkPlacement demands of each replica that another one is in another zone, and that
+// another one has a data directory if it has one, as far as the members allow.
+func (h *lateHistory) checkPlacement() {
+	for i := range lateTenants {
+		holders := h.holders(tenant(i))
+		for _, name := range holders {
+			for what, survives := range map[string]func(string) bool{
+				"in another zone":       func(other string) bool { return h.zones[other] != h.zones[name] },
+				"with a data directory": func(other string) bool { return other != name && !h.hasNoDir(name) && !h.hasNoDir(other) },
+			} {
+				if slices.ContainsFunc(h.names(), survives) && !slices.ContainsFunc(holders, survives) {
+					h.check(name, fmt.Errorf("%s is on %v, but on no other member %s", tenant(i), holders, what))
+				}
 			}
 		}
 	}
@@ -145,7 +235,7 @@ func (h *lateHistory) replace(name string) {
 		h.lose(name)
 	}
 	if how > 2 {
-		h.failedAt = time.Now()
+		h.noteFailure(name)
 	}
 	if how == 0 || how == 2 {
 		h.start(name)
@@ -169,7 +259,7 @@ func (h *lateHistory) read(name, tenant, key string) (value string, ok bool) {
 
 // mayLackHolders reports whether members may be waiting for one that is gone.
 func (h *lateHistory) mayLackHolders() bool {
-	return h.cutOff != "" || time.Since(h.failedAt) < 6*time.Minute
+	return h.cutOff != "" || len(h.lostDirs) > 0 || time.Since(h.failedAt) < giveUpTime
 }
 
 // observe checks a value that a call has seen in a loaded map.

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,8 +33,10 @@ type site struct {
 	disks map[string]*disktest.FS  // by name; used if opts.Dir is set
 
 	opts      cluster.Options
+	hasNoDir  func(name string) bool // exempts members from opts.Dir
 	configure func(*memberlist.Config)
 	prepare   func(*cluster.Node)
+	started   func(name string) // is called as soon as Start has returned
 }
 
 func withSite(t *testing.T, test func(*testing.T, *site)) {
@@ -59,6 +62,9 @@ func (s *site) start(names ...string) {
 	for _, name := range names {
 		conf, opts := s.net.LANConfig(name), s.opts
 		conf.EnableCompression = false // to save time
+		if s.hasNoDir != nil && s.hasNoDir(name) {
+			opts.Dir = ""
+		}
 		if s.configure != nil {
 			s.configure(conf)
 		}
@@ -81,6 +87,9 @@ func (s *site) start(names ...string) {
 		}
 		s.must(node.Start(s.t.Context()))
 		s.nodes[name] = node
+		if s.started != nil {
+			s.started(name)
+		}
 	}
 	time.Sleep(2 * time.Second)
 }
@@ -101,16 +110,43 @@ func (s *site) kill(name string) {
 }
 
 // lose ends a process together with its host, and waits until that is detected.
-func (s *site) lose(name string) {
-	for _, other := range s.names() {
-		if other != name {
-			s.net.Link(name, other).Set(memberlisttest.Conditions{Cut: true})
-			s.net.Link(other, name).Set(memberlisttest.Conditions{Cut: true})
+func (s *site) lose(name string) { s.loseTogether(name) }
+
+// loseTogether is lose for several hosts at the same moment.
+func (s *site) loseTogether(names ...string) {
+	for _, name := range names {
+		for _, other := range s.names() {
+			if other != name {
+				s.net.Link(name, other).Set(memberlisttest.Conditions{Cut: true})
+				s.net.Link(other, name).Set(memberlisttest.Conditions{Cut: true})
+			}
 		}
 	}
-	s.kill(name)
+	for _, name := range names {
+		s.kill(name)
+	}
 	time.Sleep(15 * time.Second)
 }
+
+// move starts a member that is gone under another name, with its data directory.
+func (s *site) move(from, to string) {
+	s.t.Helper()
+	s.disks[to] = s.disks[from]
+	s.start(to)
+}
+
+// closeAll closes all members at once, so none passes on its maps.
+func (s *site) closeAll() {
+	var closing sync.WaitGroup
+	for _, node := range s.nodes {
+		closing.Go(func() { _ = node.Close() })
+	}
+	closing.Wait()
+	clear(s.nodes)
+}
+
+// zoneByInitial puts a member into the zone that its name begins with.
+func zoneByInitial(conf *memberlist.Config) { conf.Zone = conf.Name[:1] }
 
 func (s *site) open(name, tenant string) *cluster.Map[int] {
 	return cluster.OpenMap[int](s.nodes[name], tenant)

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -225,12 +224,7 @@ func TestMapIsNotLoadedAfterJointClose(t *testing.T) {
 		s.start("a", "b", "c", "d", "e")
 		s.count("a", "tenant")
 		holders, first := s.holders("tenant"), s.others("tenant")[:2]
-		var closing sync.WaitGroup
-		for _, node := range s.nodes {
-			closing.Go(func() { _ = node.Close() })
-		}
-		closing.Wait()
-		clear(s.nodes)
+		s.closeAll()
 		s.start(first...)
 		time.Sleep(6 * time.Minute) // they are outnumbered, so they give nobody up
 		for _, name := range first {

@@ -21,6 +21,7 @@ func NodeOf(list *memberlist.Memberlist) *Node {
 // together with its own.
 func (d *delegate) ReportedProblems() []diagnose.Problem {
 	d.node.reportWaits()
+	d.node.reportBlockedLoads()
 	return d.node.problems.Problems()
 }
 

@@ -29,8 +29,8 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // ErrNotConfirmed if no member is left to confirm a change, and one that could is
 // unreachable. That ends when the member returns or is removed with
 // Memberlist.ForceRemove. It also ends after 5 minutes, unless this node is alone,
-// or reaches less than half of the members. Members do not count if they have left
-// or were closing, or if their process is known to have exited. That takes the end
+// or has lost most members at once. Members do not count if they have left or
+// were closing, or if their process is known to have exited. That takes the end
 // of the watch streams (see Config.DisableFastCrashDetection) and a refused
 // connection. A firewall that rejects traffic does not suffice. Nor does a proxy
 // that closes connections. So a last survivor behind a sidecar, or without watch

@@ -78,7 +78,8 @@ func (w Recorder) Origin(own Age, cutOff time.Duration, written []Digest, annota
 	for _, d := range written {
 		value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, d.Space.ID), d.Forgotten)
 	}
-	return appendEntry(w.header(originID, own.Contact), originID, &entries.Entry{Value: string(annotation.appendTo(value))}, w.Now)
+	e := &entries.Entry{Writer: w.Self, Value: string(annotation.appendTo(value))}
+	return appendEntry(w.header(originID, own.Contact), originID, e, w.Now)
 }
 
 func (w Recorder) header(space uint32, current time.Duration) []byte {

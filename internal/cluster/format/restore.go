@@ -16,8 +16,11 @@ type Restorer struct {
 	Maps  map[uint32]*StoredMap
 	Names map[uint32]string
 	Late  map[uint32]bool
+	// Retired has the contents of the results of RetiredMark.
+	Retired map[string]uint64
 
 	HasOrigin  bool          // false if the records have none of originID, as the oldest stored data
+	Self       string        // the member that has written that record; "" if it does not say
 	Age        Age           // of the latest record of originID
 	CutOff     time.Duration // of the same record: the time since the latest contact
 	Forgotten  map[uint32]uint64
@@ -81,7 +84,7 @@ func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	}
 	value := newReader([]byte(e.Value))
 	r.HasOrigin, r.Age = true, Age{Origin: uint32(value.Uvarint()), Contact: contact}
-	r.CutOff = value.duration()
+	r.Self, r.CutOff = e.Writer, value.duration()
 	r.Age.Total = contact + value.duration()
 	var annotation []uint64
 	for !value.Empty() {
@@ -102,10 +105,26 @@ const latePrefix = "this map needs a second copy, because a member has opened it
 // LateMark returns what is stored with the names of maps to say that one is late.
 func LateMark(id uint32) string { return latePrefix + strconv.FormatUint(uint64(id), 16) }
 
-// Name adds the name of a map, or a LateMark. Records contain only the hash of a name.
+// retiredPrefix is longer than any name of a map, too.
+const retiredPrefix = "this map was dropped, because it was empty and its tombstones had ended: "
+
+// RetiredMark returns what is stored with the names of maps in place of a dropped one.
+// forgotten is its entries.Map.Forgotten.
+func RetiredMark(name string, forgotten uint64) string {
+	return retiredPrefix + strconv.FormatUint(forgotten, 16) + " " + name
+}
+
+// Name adds the name of a map, a LateMark or a RetiredMark. Records contain only the
+// hash of a name.
 func (r *Restorer) Name(name string) {
 	if r.Names == nil {
-		r.Names, r.Late = make(map[uint32]string), make(map[uint32]bool)
+		r.Names, r.Late, r.Retired = make(map[uint32]string), make(map[uint32]bool), make(map[string]uint64)
+	}
+	if mark, isMark := strings.CutPrefix(name, retiredPrefix); isMark {
+		number, retired, _ := strings.Cut(mark, " ")
+		if forgotten, err := strconv.ParseUint(number, 16, 64); err == nil && retired != "" {
+			r.Retired[retired] = max(r.Retired[retired], forgotten)
+		}
 	}
 	if mark, isMark := strings.CutPrefix(name, latePrefix); isMark {
 		id, err := strconv.ParseUint(mark, 16, 32)

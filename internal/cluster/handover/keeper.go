@@ -3,6 +3,9 @@ package handover
 // This file finds the other member for a late map. If none has the map, one is
 // asked to keep it. Announcements list too few spaces to show who has a late map,
 // so each map has a set of its known holders.
+//
+// Together, the holders give a map all the Protection that the members offer. If no
+// single member gives all of it, the map gets two keepers.
 
 import (
 	"slices"
@@ -12,6 +15,10 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 	"github.com/memberlist/memberlist/internal/util/hashing"
 )
+
+// maxSilent is the number of silent members after which a goal prefers any holder to a
+// better keeper. The other zone may just have been lost.
+const maxSilent = 2
 
 // SetLate records that a map needs a second copy, even if no other member opens it.
 func (sp *Space) SetLate() {
@@ -42,15 +49,54 @@ func (sp *Space) HasHolder(p *peers.Peer) bool {
 // HasHolders reports whether any member is known to have a late map.
 func (sp *Space) HasHolders() bool { return len(sp.holders) > 0 }
 
-// HasKeeper reports whether a late map would survive this member: a holder stays,
-// and would find the next keeper.
-func (sp *Space) HasKeeper() bool {
-	for p := range sp.holders {
-		if p.IsReplica() {
-			return true
+// Protection is a set of failures of this member that another member survives.
+type Protection uint8
+
+const (
+	fromExit     Protection = 1 << iota // the other member stays, and would find the next keeper
+	fromZoneLoss                        // it is known to be in another zone
+	fromFullStop                        // both have a data directory
+)
+
+// protectionBy returns what a member gives a late map that it has.
+func (t *Tracker) protectionBy(p *peers.Peer) Protection {
+	if !p.IsReplica() {
+		return 0
+	}
+	by := fromExit
+	if p.Zone != t.Zone && p.Zone != "" && t.Zone != "" {
+		by |= fromZoneLoss
+	}
+	if p.Stores && t.Stores {
+		by |= fromFullStop
+	}
+	return by
+}
+
+// Offered returns the protection that further keepers could give.
+func (t *Tracker) Offered() (offered Protection) {
+	for _, p := range t.Roster.Sharing {
+		if p.TakesMaps() {
+			offered |= t.protectionBy(p)
 		}
 	}
-	return false
+	return offered
+}
+
+// Lacking returns the part of a protection that no holder of a late map gives.
+func (t *Tracker) Lacking(sp *Space, wanted Protection) Protection {
+	for p := range sp.holders {
+		if wanted &^= t.protectionBy(p); wanted == 0 {
+			break
+		}
+	}
+	return wanted
+}
+
+// needsKeeper reports whether an attempt belongs to a call of Replicate that the
+// present holders cannot satisfy.
+func (t *Tracker) needsKeeper(a *attempt) bool {
+	return a.goal.isDelivery() && a.asksToKeep() && t.Lacking(a.goal.space, t.Offered()) != 0
 }
 
 // Replicate begins to bring all entries of some late maps to another member, and
@@ -84,9 +130,13 @@ func (t *Tracker) chooseKeeper(a *attempt, previous string) (best *peers.Peer) {
 	if previous != "" && !slices.Contains(g.silent, previous) {
 		g.silent = append(g.silent, previous)
 	}
+	var lacking Protection
+	if len(g.silent) < maxSilent {
+		lacking = t.Lacking(g.space, fromZoneLoss|fromFullStop)
+	}
 	var bestRank uint64
 	for _, p := range t.Roster.Sharing {
-		if rank := t.rankKeeper(g, p, previous); g.mayKeep(p) && (best == nil || rank > bestRank) {
+		if rank := t.rankKeeper(g, p, lacking, previous); g.mayKeep(p) && (best == nil || rank > bestRank) {
 			best, bestRank = p, rank
 		}
 	}
@@ -96,10 +146,13 @@ func (t *Tracker) chooseKeeper(a *attempt, previous string) (best *peers.Peer) {
 // rankKeeper returns a number that is higher for a better keeper. Its low bits are
 // a rendezvous hash, so the maps are spread evenly, and the holders of one map
 // choose the same keeper.
-func (t *Tracker) rankKeeper(g *goal, p *peers.Peer, previous string) uint64 {
+func (t *Tracker) rankKeeper(g *goal, p *peers.Peer, lacking Protection, previous string) uint64 {
 	rank := hashing.Mix(hashing.FNV(p.Name) + uint64(g.space.local.ID))
+	by := t.protectionBy(p)
 	leastImportantFirst := [...]bool{
-		p.Zone != t.Zone, !p.Starting, g.space.HasHolder(p), !slices.Contains(g.silent, p.Name), p.Name != previous,
+		by&fromZoneLoss != 0, by&fromFullStop != 0, !p.Starting, g.space.HasHolder(p),
+		by&lacking&fromZoneLoss != 0, by&lacking&fromFullStop != 0,
+		!slices.Contains(g.silent, p.Name), p.Name != previous,
 	}
 	for _, isPreferred := range leastImportantFirst {
 		rank >>= 1

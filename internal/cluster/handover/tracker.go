@@ -15,6 +15,7 @@ import (
 type Options struct {
 	Self       string
 	Zone       string
+	Stores     bool   // this member has a data directory
 	Process    uint64 // random, so that answers to a previous process do not count
 	IsVisitor  bool   // tickets keep standing for changes that no member can take
 	Roster     *peers.Roster
@@ -65,6 +66,20 @@ func (t *Tracker) Add(local *repair.Copy) *Space {
 	}
 	t.spaces = append(t.spaces, sp)
 	return sp
+}
+
+// Remove is the reverse of Add, for empty copies. Their tickets stop waiting.
+func (t *Tracker) Remove(isRemoved func(*repair.Copy) bool) {
+	t.spaces = slices.DeleteFunc(t.spaces, func(sp *Space) bool {
+		if !isRemoved(sp.local) {
+			return false
+		}
+		for _, g := range slices.Concat(sp.own, sp.deliveries) {
+			g.confirmed = g.latest
+		}
+		return true
+	})
+	t.removeNeedless()
 }
 
 // NoteChange is called for each change that another member shall have.

@@ -21,6 +21,8 @@ type Source interface {
 	// All returns records with all data at the time of the call. They are
 	// not changed afterwards.
 	All() iter.Seq[[]byte]
+	// AllNames returns those of the names in all Changes that are still needed.
+	AllNames() []string
 }
 
 // Changes is what a Folder must store.
@@ -232,6 +234,7 @@ func (f *Folder) rewrite() error {
 	if err == nil {
 		f.pending.Records = nil
 		f.schedule.succeeded(time.Now())
+		_ = f.names.prune() // surplus names only take room
 		return nil
 	}
 	// Once a new file needs less room than the pending records, only a rewrite
@@ -251,6 +254,7 @@ func (f *Folder) allRecords(yield func([]byte) bool) {
 		f.takeChanges()
 	}
 	f.schedule.begin()
+	f.names.mark(f.source.AllNames())
 	f.source.All()(yield)
 }
 

@@ -36,6 +36,7 @@ type table struct {
 	next    journal.Changes // without Records
 	during  func()          // is called once, while the next rewrite is in progress
 	kept    []string
+	retired []string // the names that are no longer needed
 }
 
 func tryOpen(files journal.FS, dir string) (*table, error) {
@@ -112,6 +113,10 @@ func (tb *table) All() iter.Seq[[]byte] {
 			tb.during()
 		}
 	}
+}
+
+func (tb *table) AllNames() []string {
+	return slices.DeleteFunc(slices.Clone(tb.Names()), func(name string) bool { return slices.Contains(tb.retired, name) })
 }
 
 // wantStored checks that a process would find the values of a table.
@@ -403,6 +408,25 @@ func TestLockEndsWhileForking(t *testing.T) {
 			return
 		default:
 		}
+	}
+}
+
+// A name that returns while the data is rewritten is needed again.
+func TestRewriteRemovesRetiredNames(t *testing.T) {
+	files := disktest.New()
+	tb := open(t, files, dir)
+	tb.next.Names = []string{"retired", "used", "returned"}
+	check(t, tb.put("key", "value"))
+	tb.retired, tb.next.Erased = []string{"retired", "returned"}, true
+	tb.during = func() { // the first pass only measures the records
+		tb.during = func() {
+			tb.during, tb.next.Names = nil, []string{"returned"}
+			tb.set("other", "value")
+		}
+	}
+	check(t, tb.Close())
+	if got := open(t, files.AfterKill(), dir).Names(); !slices.Equal(got, []string{"used", "returned"}) {
+		t.Errorf("the names are %q", got)
 	}
 }
 

@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// nameFile is the file with the names of maps. It only grows.
+// nameFile is the file with the names of maps. It grows until prune is called.
 type nameFile struct {
 	file   recordFile
 	all    []string        // in the order in which they were added
 	known  map[string]bool // the names in all
 	stored int             // the number of names in all that the file has
+	needed map[string]bool // those that prune keeps; nil unless mark was called
 }
 
 func newNameFile(d dir) nameFile {
@@ -36,11 +37,47 @@ func (n *nameFile) load(hasData bool) error {
 // add adds the names that are new. save stores them.
 func (n *nameFile) add(names []string) {
 	for _, name := range names {
+		if n.needed != nil {
+			n.needed[name] = true
+		}
 		if !n.known[name] {
 			n.known[name] = true
 			n.all = append(n.all, name)
 		}
 	}
+}
+
+// mark records the names that a new data file needs, beside those that are added
+// from now on.
+func (n *nameFile) mark(names []string) {
+	n.needed = make(map[string]bool, len(names))
+	for _, name := range names {
+		n.needed[name] = true
+	}
+}
+
+// prune removes the other names, once that file has replaced the previous one. After
+// an error, the file of the names has its previous or its new content.
+func (n *nameFile) prune() error {
+	needed := slices.DeleteFunc(slices.Clone(n.all), func(name string) bool { return !n.needed[name] })
+	n.needed = nil
+	if len(needed) == len(n.all) {
+		return nil
+	}
+	n.all, n.known = nil, make(map[string]bool)
+	n.add(needed)
+	if err := n.rewrite(); err != nil {
+		n.stored = 0 // save appends them all again
+		return err
+	}
+	n.stored = len(n.all)
+	return nil
+}
+
+// rewrite replaces the file.
+func (n *nameFile) rewrite() error {
+	all := slices.Values(nameRecords(n.all))
+	return n.file.rewrite(fileSize(all), all, func() ([][]byte, error) { return nil, nil })
 }
 
 // detectLoss makes the next call of save write the file again if it is lost.
@@ -62,8 +99,7 @@ func (n *nameFile) save() error {
 	}
 	err := n.file.append(nameRecords(n.all[n.stored:]))
 	if errors.Is(err, errIncomplete) {
-		all := slices.Values(nameRecords(n.all))
-		err = n.file.rewrite(fileSize(all), all, func() ([][]byte, error) { return nil, nil })
+		err = n.rewrite()
 	}
 	if err == nil {
 		n.stored = len(n.all)

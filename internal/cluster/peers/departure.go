@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// UnreachableTimeout is how long a member that has failed still counts as a
-	// holder of its spaces. It outlasts a job or a reboot, but lets a cluster that
-	// has lost a host work again without an operator.
+	// UnreachableTimeout is how long a member that has failed counts as running,
+	// and how long the others get to copy its late maps. It outlasts a job or a
+	// reboot, but lets a cluster that has lost a host work again without an operator.
 	UnreachableTimeout = 5 * time.Minute
 	// maxDepartures limits the memory for members that never return. It is
 	// higher than the size of the largest cluster that is supported.
@@ -28,14 +28,22 @@ type Departure struct {
 	Unreachable bool
 	// IsAwaited is true until it is dismissed, removed or given up.
 	IsAwaited bool
-	Pending   Fate // what the directory does not show yet; Failed if nothing
+	// IsOverdue is true if it has been gone for too long to count as running.
+	IsOverdue bool
+	// CopiedAt is when the other holders of its late maps have had enough time to
+	// copy them, unless they were missing, too.
+	CopiedAt time.Duration
+	Pending  Fate // what the directory does not show yet; Failed if nothing
 	// HasStarted is true if this process has seen it after the end of its start.
 	HasStarted bool
+
+	reachedAt time.Duration // a time at which it was certainly on this member's side
+	survivors int           // the replicas that remained without it, including this member
 }
 
 // MayRun reports whether the member counts as running on the other side of a
 // partition.
-func (d *Departure) MayRun() bool { return d.IsAwaited && d.Unreachable }
+func (d *Departure) MayRun() bool { return d.IsAwaited && d.Unreachable && !d.IsOverdue }
 
 // MayReturn reports whether the member counts as having its data, in memory or in
 // a data directory.
@@ -44,17 +52,43 @@ func (d *Departure) MayReturn() bool { return d.IsAwaited && (d.Unreachable || d
 // Departures holds a departure until the member announces itself again.
 type Departures struct {
 	ByName map[string]*Departure
+
+	detectionTime time.Duration
 }
 
-// Add records that a peer is gone.
-func (s *Departures) Add(p *Peer, now time.Duration) {
-	s.ByName[p.Name] = &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited, IsAwaited: true, HasStarted: !p.Starting}
+// Add records that a peer is gone. survivors is the number of the remaining
+// replicas, including this member.
+func (s *Departures) Add(p *Peer, now time.Duration, survivors int) {
+	s.ByName[p.Name] = &Departure{
+		Announcement: p.Announcement, At: now, CopiedAt: now + UnreachableTimeout,
+		Unreachable: !p.HasExited, IsAwaited: true, HasStarted: !p.Starting,
+		// After a cut in one direction, its messages arrive until it notices that.
+		reachedAt: max(p.JoinedAt, p.AnsweredAt-s.detectionTime), survivors: survivors,
+	}
 }
 
-// Recall records a member with a data directory that was running or awaited when the
-// previous process of this member ended. It may have any space.
-func (s *Departures) Recall(name string, now time.Duration, unreachable bool) {
-	s.ByName[name] = &Departure{Stores: true, HasMany: true, At: now, Unreachable: unreachable, IsAwaited: true}
+// Recall records a member that was running or awaited when the previous process of
+// this member ended, and returns its departure. It may have any space.
+func (s *Departures) Recall(name string, now time.Duration) *Departure {
+	if s.ByName[name] == nil {
+		s.ByName[name] = &Departure{HasMany: true, At: now, CopiedAt: now + UnreachableTimeout, IsAwaited: true}
+	}
+	return s.ByName[name]
+}
+
+// Return removes the departure of a member that is back. The late maps that it
+// shares with members that are still missing can only be copied now.
+func (s *Departures) Return(name string, now time.Duration) {
+	returned := s.ByName[name]
+	if returned == nil {
+		return
+	}
+	delete(s.ByName, name)
+	for _, d := range s.ByName {
+		if d.mayShareLastCopies(returned) {
+			d.CopiedAt = now + UnreachableTimeout
+		}
+	}
 }
 
 // IsRecalled reports whether d, which may be nil, is the result of Recall.
@@ -74,20 +108,6 @@ func (s *Departures) Trim() {
 	}
 }
 
-// GiveUp stops waiting for the members that have been gone for UnreachableTimeout.
-// replicas is the number of living ones, including this member. If it is alone or
-// outnumbered, it may be the one that is cut off or has returned first, and keeps
-// waiting.
-func (s *Departures) GiveUp(now time.Duration, replicas int) {
-	missing := s.Names(func(d *Departure) bool { return d.MayRun() || d.IsAwaited && d.IsRecalled() })
-	if replicas < max(2, len(missing)) {
-		return
-	}
-	for _, d := range s.ByName {
-		d.IsAwaited = d.IsAwaited && now-d.At < UnreachableTimeout
-	}
-}
-
 // Names returns the sorted names of the members whose departures match.
 func (s *Departures) Names(match func(*Departure) bool) (names []string) {
 	for name, d := range s.ByName {
@@ -99,5 +119,8 @@ func (s *Departures) Names(match func(*Departure) bool) (names []string) {
 	return names
 }
 
-// NewDepartures returns an empty set of departures.
-func NewDepartures() Departures { return Departures{ByName: make(map[string]*Departure)} }
+// NewDepartures returns an empty set of departures. detectionTime is the longest
+// usual time from a failure to its departure.
+func NewDepartures(detectionTime time.Duration) Departures {
+	return Departures{ByName: make(map[string]*Departure), detectionTime: detectionTime}
+}

@@ -9,9 +9,9 @@ import (
 // Members that never return must not fill the memory.
 func TestOnlyLatestDeparturesAreKept(t *testing.T) {
 	const excess = 100
-	s := NewDepartures()
+	s := NewDepartures(time.Second)
 	for i := range maxDepartures + excess {
-		s.Add(&Peer{Name: fmt.Sprint(i)}, time.Duration(i)*time.Second)
+		s.Add(&Peer{Name: fmt.Sprint(i)}, time.Duration(i)*time.Second, 1)
 	}
 	s.Trim()
 	for i := range maxDepartures + excess {

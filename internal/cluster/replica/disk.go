@@ -34,14 +34,14 @@ type Unsaved struct {
 	// that have not changed, which count as outdated after TombstoneTTL. So All
 	// must replace the records before that.
 	Records [][]byte
-	// Names are those of maps that were added, and the marks of late ones. They
-	// must be stored first: see Restorer.Name.
+	// Names are those of maps that were added, and the marks of late and dropped
+	// ones. They must be stored first: see Restorer.Name.
 	Names []string
 	// Discarded are records of the entries that were removed after a long
 	// absence. They should be kept in another file. If a member starts with it,
 	// the entries exist again.
 	Discarded [][]byte
-	// Erased is true if a value was deleted or has expired.
+	// Erased is true if a value was deleted or has expired, or a map was dropped.
 	Erased bool
 	// Incomplete is true if changes are missing, because Unsaved was not called
 	// for a long time. All must then replace the records.
@@ -168,17 +168,33 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 	}
 }
 
+// AllNames returns those of all Unsaved.Names that the records of All need.
+func (m *Member) AllNames() (names []string) {
+	for _, sp := range m.opened {
+		if sp.Kind == Map {
+			names = append(names, sp.Name)
+		}
+		if sp.IsLate() {
+			names = append(names, format.LateMark(sp.ID))
+		}
+	}
+	for name, forgotten := range m.retired {
+		names = append(names, format.RetiredMark(name, forgotten))
+	}
+	return names
+}
+
 // retentionToSave returns what the next process must know about the other members.
 func (m *Member) retentionToSave() format.Retention {
 	r := m.eviction.Save(m.storing())
-	r.Unreachable = m.departures.Names((*peers.Departure).MayRun)
+	r.Unreachable = m.rivals()
 	return r
 }
 
 // noteUnreachable asks for a record if the unreachable members have changed. Otherwise
 // a restart would let a member that is cut off confirm its writes.
 func (m *Member) noteUnreachable() {
-	if j, names := &m.toSave, m.departures.Names((*peers.Departure).MayRun); m.Persistent && !slices.Equal(names, j.unreachable) {
+	if j, names := &m.toSave, m.rivals(); m.Persistent && !slices.Equal(names, j.unreachable) {
 		j.unreachable, j.needsOrigin = names, true
 	}
 }
@@ -186,7 +202,7 @@ func (m *Member) noteUnreachable() {
 // storing returns the members that may have late maps in a data directory, and have
 // not passed them on. A closing member takes none, so it forgets nobody.
 func (m *Member) storing() []string {
-	names := m.departures.Names(func(d *peers.Departure) bool { return d.Stores && d.MayReturn() })
+	names := m.departures.Names(func(d *peers.Departure) bool { return d.Stores && m.departures.MayHaveLastCopy(d, m.now) })
 	for _, p := range m.roster.Sharing {
 		if p.Stores {
 			names = append(names, p.Name)

@@ -5,7 +5,7 @@ package replica
 // so its holders pass it on: whenever one of them is gone, the others bring their
 // entries to a further member. If that one lacks the map, it becomes a keeper: it
 // replicates the map although its application has not opened it. Package handover
-// chooses the member.
+// chooses the member: one in another zone, and with a data directory if this one has one.
 //
 // The holders of a late map know each other from their digests. They meet in a load
 // (load.go), or in a survey after a restart or a partition. Anti-entropy involves
@@ -47,7 +47,7 @@ type copyNeed uint8
 
 const (
 	noCopy      copyNeed = iota
-	copyIfAlone          // unless it has a keeper
+	copyIfAlone          // unless its holders give all the protection that members offer
 	copyAnyway           // a holder is gone, and the others may lack what it has confirmed
 )
 
@@ -129,6 +129,7 @@ func (m *Member) followPeer(p *peers.Peer, before Announcement) {
 	}
 	if isNew {
 		m.hurryLoads()
+		p.NeedsReport = true
 	}
 	if isNew && mayHold {
 		p.NeedsSurvey, m.keeping.checkAt = true, m.now
@@ -185,14 +186,28 @@ func (m *Member) tickKeeping() {
 		m.fillGaps()
 	}
 	m.announce() // whether there is room
+	m.reportToNewcomers()
+	offered := m.handovers.Offered()
 	for _, sp := range k.toCopy {
+		m.checkHolders(sp)
 		// Tombstones need a copy, too: an earlier keeper may return with the values.
-		if sp.Count() > 0 && (sp.copyNeed == copyAnyway || !sp.handover.HasKeeper()) {
+		if sp.Count() > 0 && (sp.copyNeed == copyAnyway || m.handovers.Lacking(sp.handover, offered) != 0) {
 			m.handovers.Replicate(m.now, sp.handover)
 		}
 		sp.copyNeed = noCopy
 	}
 	k.toCopy = nil
+}
+
+// checkKeepers is called once in each SyncInterval. It repeats the search for a keeper
+// where that has ended without one.
+func (m *Member) checkKeepers() {
+	offered := m.handovers.Offered()
+	for _, sp := range m.opened {
+		if sp.IsLate() && sp.Count() > 0 && !sp.LacksData() && m.handovers.Lacking(sp.handover, offered) != 0 {
+			m.planCopy(sp, copyIfAlone)
+		}
+	}
 }
 
 // survey sends the digests of all late maps to the members that need it. Their

@@ -35,6 +35,7 @@ type load struct {
 	hasCopy   bool              // it has had the entries of a complete copy, or of its own data directory
 	differing map[string]answer // by member: those with other entries, until it has them
 	missing   []string          // see MissingHolders
+	namesake  string            // another name with the same identifier that a member has, or ""
 	leavers   []string          // the members that have left after it had their entries
 
 	askAt time.Duration // when it asks again
@@ -89,10 +90,18 @@ func (m *Member) endLoad(sp *Space) {
 // because the next process would take it for a complete copy.
 func (sp *Space) isBlank() bool { return sp.IsLoading() && !sp.load.hasCopy && sp.Count() == 0 }
 
-// asks reports whether a member that shares data is asked for a space.
-func (sp *Space) asks(p *peers.Peer) bool {
-	return p.MayHave(sp.ID) || sp.IsLoading() && !p.Visitor
+// hasNamesake reports whether a load has found no copy of the application's map, but
+// another name with its identifier.
+func (sp *Space) hasNamesake() bool {
+	return sp.isBlank() && sp.load.namesake != "" && sp.Kind == Map && sp.isOpen && sp.isBare()
 }
+
+// asks reports whether a member that shares data is asked for a space.
+func (sp *Space) asks(p *peers.Peer) bool { return p.MayHave(sp.ID) || sp.asksAll() && !p.Visitor }
+
+// asksAll reports whether a space also asks the members that do not list it. They may
+// just have taken it, or have dropped it: see retire.go.
+func (sp *Space) asksAll() bool { return sp.IsLoading() || sp.State == format.Outdated }
 
 // hurryLoads makes all loads ask again in the next tick.
 func (m *Member) hurryLoads() {
@@ -245,36 +254,58 @@ func (m *Member) findMissingHolders(sp *Space) []string {
 	if sp.Kind != Map || sp.IsKept() {
 		return nil
 	}
-	var cutOff, holders []string
-	answered, isListed := 1, false
-	addHolder := func(name string, a *Announcement) {
-		if a.Lists(sp.ID) {
-			holders, isListed = append(holders, name), isListed || !a.HasMany
-		}
-	}
+	answered, silent := 1, make(map[string]*Announcement)
 	for _, p := range m.roster.Sharing {
 		switch {
 		case p.Visitor:
 		case sp.catchUp.hasHeard(p.Name):
 			answered++
 		default:
-			cutOff = append(cutOff, p.Name)
-			addHolder(p.Name, &p.Announcement)
+			silent[p.Name] = &p.Announcement
 		}
+	}
+	if cutOff := append(m.departures.Rivals(m.now, answered), slices.Collect(maps.Keys(silent))...); len(cutOff) > answered {
+		return slices.Sorted(slices.Values(cutOff))
+	}
+	if sp.load.hasCopy {
+		return nil
+	}
+	return m.absentHolders(sp.ID, silent)
+}
+
+// absentHolders returns the sorted names of the members that may have all copies of
+// a map, among those that are gone and some silent ones.
+func (m *Member) absentHolders(id uint32, silent map[string]*Announcement) []string {
+	var holders []string
+	isListed := false
+	add := func(name string, a *Announcement) {
+		if a.Lists(id) {
+			holders, isListed = append(holders, name), isListed || !a.HasMany
+		}
+	}
+	for name, a := range silent {
+		add(name, a)
 	}
 	for name, d := range m.departures.ByName {
-		if d.MayRun() {
-			cutOff = append(cutOff, name)
-		}
 		if d.MayReturn() {
-			addHolder(name, &d.Announcement)
+			add(name, &d.Announcement)
 		}
 	}
-	switch {
-	case len(cutOff) > answered:
-		return slices.Sorted(slices.Values(cutOff))
-	case !sp.load.hasCopy && (isListed || len(holders) > 1):
-		return slices.Sorted(slices.Values(holders))
+	if !isListed && len(holders) < 2 {
+		return nil
 	}
-	return nil
+	return slices.Sorted(slices.Values(holders))
+}
+
+// BlockedLoads returns the names of the maps that have MissingHolders, and the names
+// of all those members. Both are sorted.
+func (m *Member) BlockedLoads() (blocked, holders []string) {
+	for _, sp := range m.missing.spaces {
+		if missing := sp.MissingHolders(); len(missing) > 0 {
+			blocked, holders = append(blocked, sp.Name), append(holders, missing...)
+		}
+	}
+	slices.Sort(blocked)
+	slices.Sort(holders)
+	return blocked, slices.Compact(holders)
 }

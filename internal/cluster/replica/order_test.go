@@ -263,7 +263,10 @@ func TestNamesWithSameHash(t *testing.T) {
 		g.must(err)
 	}
 	open(0)
+	g.run(2 * time.Second)
+	g.create(1) // after its start, it would refuse the name
 	open(1)
+	g.join(1, nil)
 	g.run(2 * time.Second)
 	g.put(0, "small", "secret")
 	g.put(0, "large", strings.Repeat("x", 5000))

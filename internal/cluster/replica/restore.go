@@ -21,22 +21,31 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 	}
 	m.Store.Restored, m.toSave.uptime = r.Maps != nil, r.Running-m.now
 	m.restoreAge(r)
+	if r.Self != m.Self {
+		m.formerName = r.Self
+	}
 	if r.Retention != nil {
 		m.eviction.Restore(r.Retention, r.Running, m.now)
 		for _, h := range r.Retention.Holders {
 			if !h.IsAbsent { // after a stop of all members, it may have late maps that this one lacks
-				m.departures.Recall(h.Name, m.now, false)
+				m.departures.Recall(h.Name, m.now).Stores = true
 			}
 			m.updateHold(h.Name)
 		}
 		for _, name := range r.Retention.Unreachable {
-			m.departures.Recall(name, m.now, true)
+			m.departures.Recall(name, m.now).Unreachable = true
 		}
 		m.toSave.unreachable = r.Retention.Unreachable
 	}
 	stopped := time.Duration(0) // how long no process of this member was running
 	if m.wall > r.Wall && r.Wall > 0 {
 		stopped = time.Duration(min(m.wall-r.Wall, entries.MaxAhead)) * time.Microsecond
+	}
+	maps.Copy(m.retired, r.Retired)
+	for _, sp := range m.opened {
+		if sp.Kind == Map {
+			sp.RestoreForgotten(max(sp.Forgotten(), m.retired[sp.Name]))
+		}
 	}
 	for _, id := range ids {
 		m.restoreMap(r, id, stopped)

@@ -215,5 +215,8 @@ func (m *Member) MayHaveConfirmed() bool {
 func (m *Member) SetStarting(name string, starting bool) {
 	if p := m.roster.Alive[name]; p != nil {
 		p.Starting = starting
+		if p.NeedsReport && !starting && len(m.departures.ByName) > 0 {
+			m.keeping.checkAt = m.now
+		}
 	}
 }

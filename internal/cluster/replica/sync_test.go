@@ -13,8 +13,10 @@ func TestHandoverBesideNameWithSameHash(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	for i, name := range collidingNames() {
 		var err error
-		g.spaces[i], err = g.members[i].Open(g.time(i), Map, name)
+		g.spaces[i], err = g.create(i).Open(g.time(i), Map, name)
 		g.must(err)
+		g.join(i, nil)
+		g.settle(i)
 	}
 	g.run(5 * time.Second)
 	g.put(0, "k", "v")

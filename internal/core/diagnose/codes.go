@@ -35,6 +35,7 @@ const (
 	StoreFull          Code = "store_full"
 	TopicsFull         Code = "topics_full"
 	InvalidName        Code = "invalid_name"
+	MapNotLoaded       Code = "map_not_loaded"
 	Undecodable        Code = "undecodable"
 	QueriesDropped     Code = "queries_dropped"
 	KeysNotStored      Code = "keys_not_stored"
