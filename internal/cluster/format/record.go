@@ -56,7 +56,7 @@ func (w Recorder) Map(c MapChanges) iter.Seq[[]byte] {
 				record = w.header(c.Space, c.Current)
 			}
 			if e.Writer == w.Self && e.TTL == 0 {
-				e = &entries.Entry{Key: e.Key, Value: e.Value, Writer: e.Writer, Version: e.Version, TTL: entries.MaxTTL, Written: e.Written}
+				e = withAge(e)
 			}
 			record = appendEntry(record, c.Space, e, w.Now)
 		}

@@ -232,7 +232,7 @@ func (m *Member) recorder() format.Recorder {
 // current returns format.MapChanges.Current for a map.
 func (m *Member) current(sp *Space) time.Duration {
 	switch {
-	case sp.State == format.Outdated:
+	case sp.State == format.Outdated || sp.HasDoubts(): // the records do not say which values are in doubt
 		return 0
 	case !sp.shared:
 		return format.NeverShared
@@ -243,7 +243,10 @@ func (m *Member) current(sp *Space) time.Duration {
 // originRecord returns the last record of a write of some maps.
 func (m *Member) originRecord(written []*Space) []byte {
 	cutOff := m.now - m.absence.comparedAt
-	if cutOff <= 2*contactInterval && len(m.roster.Sharing) > 0 {
+	switch {
+	case slices.ContainsFunc(m.opened, (*Space).HasDoubts):
+		cutOff = m.now - m.absence.knownUntil // the next process must not doubt the writes of the absence
+	case cutOff <= 2*contactInterval && len(m.roster.Sharing) > 0:
 		cutOff = 0 // the others have received the latest changes
 	}
 	return m.recorder().Origin(m.absence.age(m.now), cutOff, digestsOf(written), m.toSave.annotation)
