@@ -87,7 +87,7 @@ func (w *keyWatcher) markWhenLoaded() {
 	if w.h.err != nil {
 		return
 	}
-	isLoaded := func() bool { return !space.IsLoading() && n.store.HasData(space) }
+	isLoaded := func() bool { return space.Err == nil && !space.IsLoading() && n.store.HasData(space) }
 	isReady := n.started.Err() != nil
 	n.updateStore(func(*replica.Member, replica.Time) { isReady = isReady && isLoaded() }) // HasData can publish drafts
 	if isReady {

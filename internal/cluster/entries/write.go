@@ -34,7 +34,7 @@ func (s *Store) Put(m *Map, key, value string, ttl time.Duration) error {
 	case len(value) > MaxValue:
 		return fmt.Errorf("%w: the encoded value has %d bytes, and the maximum is %d", ErrTooLarge, len(value), MaxValue)
 	}
-	return s.write(m, &Entry{Key: strings.Clone(key), Value: value, TTL: min(ttl, MaxTTL)}, s.MaxBytes)
+	return s.write(m, key, &Entry{Value: value, TTL: min(ttl, MaxTTL)}, s.MaxBytes)
 }
 
 // Delete removes a key. It leaves a tombstone even if the key is absent,
@@ -45,14 +45,19 @@ func (s *Store) Delete(m *Map, key string) error {
 	if len(key) > MaxKey {
 		return nil // no member can have it
 	}
-	e := &Entry{Key: strings.Clone(key), Deleted: true, TTL: s.tombstoneTTL(m.visible(key))}
-	return s.write(m, e, s.MaxBytes+s.MaxBytes/2)
+	e := &Entry{Deleted: true, TTL: s.tombstoneTTL(m.visible(key))}
+	return s.write(m, key, e, s.MaxBytes+s.MaxBytes/2)
 }
 
-// write gives a change of the application its version, and stores it unless the
-// memory of all entries would exceed limit.
-func (s *Store) write(m *Map, e *Entry, limit int) error {
-	seen := m.visible(e.Key)
+// write gives a change of the application its key and version, and stores it unless
+// the memory of all entries would exceed limit.
+func (s *Store) write(m *Map, key string, e *Entry, limit int) error {
+	seen := m.visible(key)
+	if seen != nil {
+		e.Key = seen.Key
+	} else {
+		e.Key = strings.Clone(key) // it may be a part of a long string
+	}
 	if !s.makeRoom(m.SizeOf(e)-s.freedBy(m, e, seen), limit) {
 		return ErrFull
 	}

@@ -4,6 +4,8 @@ package manualtest
 
 import (
 	"context"
+	"iter"
+	"net/url"
 	"sync"
 	"time"
 
