@@ -13,8 +13,8 @@ import (
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
-// startWait returns what keeps Start from returning. It is nil in an ordinary start,
-// and before and after it.
+// startWait returns what keeps Start from returning. It is nil in an ordinary join,
+// and before and after Start.
 func (n *Node) startWait() error {
 	if n.Memberlist() == nil || n.started.Err() != nil {
 		return nil
@@ -22,7 +22,7 @@ func (n *Node) startWait() error {
 	switch verdict, _ := n.joiner().Verdict(); {
 	case n.numMembers.Load() > 1 && !n.foundMember() && !verdict.Reached:
 		return n.unreachedReason()
-	case verdict.IsStuck, verdict.IsUnheard(), n.conf.StrictBootstrap && !verdict.Ready():
+	case verdict.IsStuck, verdict.IsUnheard(), verdict.IsYoung(), n.conf.StrictBootstrap && !verdict.Ready():
 		return verdict.Reason
 	}
 	return n.replicasWait()
