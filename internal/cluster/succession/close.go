@@ -41,8 +41,9 @@ type survey struct {
 	jointUntil time.Duration // jointTime after this member has begun to drain; 0 before
 	digest     uint64        // of the maps when the shards had ended
 
-	successors []*successor // as they were listed at the beginning
-	next       uint64       // see Request.Next; 0 until the survey begins
+	successors []*successor
+	byProcess  map[uint64]*successor
+	next       uint64 // see Request.Next; 0 until the survey begins
 	deadline   time.Duration
 	pending    int           // successors whose outlook the round still lacks
 	roundAt    time.Duration // the beginning of the next round; Never during a round
@@ -59,6 +60,7 @@ func (m *Machine) stepClose(wall uint64) {
 	}
 	if s.pending == 0 && s.roundAt == Never {
 		s.roundAt = m.now + m.opts.ProbeInterval/100
+		m.addSuccessors(hasMore) // one that has started meanwhile may already run shards
 		if m.now > s.deadline || s.isAny(goesOn) || !slices.ContainsFunc(s.successors, func(o *successor) bool { return o.isBusy }) {
 			m.endSurvey()
 			return
@@ -87,14 +89,24 @@ func (m *Machine) mayBecomeJoint() bool {
 func (m *Machine) beginSurvey(wall uint64) {
 	s := &m.survey
 	s.next, s.deadline = m.state.Next(wall), m.now+m.opts.LeaveTimeout
-	// Also a member that is still starting asks, because others may have fetched from it.
-	matters := m.state.IsLive || m.state.Self.Dir != 0 || slices.Contains(s.voters, m.opts.Self)
-	if matters && m.hasDirs() {
-		for _, o := range m.others(func(o Member) bool { return o.IsOpen }) {
-			s.successors = append(s.successors, &successor{Member: o, isBusy: true})
-		}
-	}
+	s.byProcess = make(map[uint64]*successor)
+	m.addSuccessors(ends)
 	m.beginRound()
+}
+
+// addSuccessors adds the members that the survey lacks, with their outlook until they
+// answer. Also a member that is still starting asks, because others may have fetched
+// from it.
+func (m *Machine) addSuccessors(assumed outlook) {
+	s := &m.survey
+	matters := m.state.IsLive || m.state.Self.Dir != 0 || slices.Contains(s.voters, m.opts.Self)
+	if !matters || !m.hasDirs() {
+		return
+	}
+	for _, o := range m.others(func(o Member) bool { return o.IsOpen && s.byProcess[o.Process] == nil }) {
+		s.byProcess[o.Process] = &successor{Member: o, outlook: assumed, isBusy: true}
+		s.successors = append(s.successors, s.byProcess[o.Process])
+	}
 }
 
 func (m *Machine) beginRound() {
@@ -108,18 +120,14 @@ func (m *Machine) beginRound() {
 	}
 }
 
-func (s *survey) find(name string) *successor {
-	return s.successors[slices.IndexFunc(s.successors, func(o *successor) bool { return o.Name == name })]
-}
-
 // note records the outlook of a successor in this round.
 func (s *survey) note(o *successor, outlook outlook, isBusy bool) {
 	o.outlook, o.isBusy = outlook, isBusy
 	s.pending--
 }
 
-func (m *Machine) surveyAnswered(name string, a Answer) {
-	s, o := &m.survey, m.survey.find(name)
+func (m *Machine) surveyAnswered(process uint64, a Answer) {
+	s, o := &m.survey, m.survey.byProcess[process]
 	o.answer, o.HasOffered = a, o.HasOffered || a.Report.Runs
 	if !m.state.IsLive {
 		m.state.Hear(o.Keeper, a.Report)
@@ -146,16 +154,16 @@ func (m *Machine) lacksLastWrites(o Member, r Report) bool {
 	return m.state.IsLive && r.IsLive && !m.final[o.Process]
 }
 
-func (m *Machine) surveyFetched(name string, isComplete bool) {
-	if s, o := &m.survey, m.survey.find(name); isComplete {
+func (m *Machine) surveyFetched(process uint64, isComplete bool) {
+	if s, o := &m.survey, m.survey.byProcess[process]; isComplete {
 		s.note(o, ends, o.answer.Fetches)
 	} else {
 		s.note(o, hasMore, true)
 	}
 }
 
-func (m *Machine) surveyUnanswered(name string, isGone bool) {
-	switch s, o := &m.survey, m.survey.find(name); {
+func (m *Machine) surveyUnanswered(process uint64, isGone bool) {
+	switch s, o := &m.survey, m.survey.byProcess[process]; {
 	case m.final[o.Process], o.Drains && !o.HasOffered:
 		s.note(o, ends, false)
 	case isGone && o.outlook == hasMore:

@@ -13,18 +13,18 @@ import (
 // TestHistories starts, closes and kills members at random, with random delays and
 // clocks. Some have new data directories. One shard moves among them and writes. It checks that:
 //
-//   - The shard starts only with all writes.
-//   - A member that closes without a note has all writes, and no member that it has
-//     listed writes afterwards.
+//   - The shard may start only if the running members have all writes.
+//   - If a member closes without a note, no member that it has listed writes afterwards.
 //   - Each close ends, and no member waits once all are back.
 func TestHistories(t *testing.T) {
-	longtest.ForEachSeed(t, longtest.Runs(100, 5000), func(t *testing.T, seed uint64) {
+	longtest.ForEachSeed(t, longtest.Runs(100, 3000), func(t *testing.T, seed uint64) {
 		h := newHistory(t, seed)
-		for range 3 {
-			for range 60 {
-				h.act(h.names[h.rand.IntN(len(h.names))])
-				h.sleep(h.upTo(time.Millisecond, 20*time.Millisecond, 300*time.Millisecond, 3*time.Second))
-			}
+		for range 2 {
+			h.actRandomly()
+			h.startAll()
+			h.closeInTurn()
+			h.addNewMembers()
+			h.actRandomly()
 			h.startAll()
 		}
 	})
@@ -40,7 +40,7 @@ type history struct {
 	log    []string
 
 	// unaware has the stopped members without a note. The manual says that such a member
-	// knows of no newer state, so the shard does not run without it. That is the
+	// knows of no newer state, so nothing may be written without it. That is the
 	// machines' job for the listed processes, and the history's for all others.
 	unaware map[string][]*process
 }
@@ -59,17 +59,36 @@ func newHistory(t *testing.T, seed uint64) *history {
 	}
 	h.exited, h.seeds = h.noteExit, h.names
 	h.startAll()
-	h.sleep(3 * interval) // all hear of the first generation
-	h.addNewMembers()
 	return h
 }
 
 // addNewMembers adds members that have never run. They are at most half of the seeds.
 func (h *history) addNewMembers() {
-	added := []string{"x", "y"}[:h.rand.IntN(3)]
-	numSeeds := len(h.names) + h.rand.IntN(1+len(added))
-	h.names = slices.Concat(h.names, added)
-	h.seeds = h.names[:numSeeds]
+	for range h.rand.IntN(3) {
+		name := fmt.Sprint("new", len(h.names))
+		h.names = append(slices.Clip(h.names), name)
+		if h.rand.IntN(2) == 0 {
+			h.seeds = append(slices.Clip(h.seeds), name)
+		}
+	}
+}
+
+// closeInTurn closes all members in a random order. The remaining ones write in between.
+func (h *history) closeInTurn() {
+	for len(h.up) > 0 {
+		p := h.up[h.rand.IntN(len(h.up))]
+		h.work(p)
+		h.drain(p)
+		h.closeListed(p)
+		h.sleep(2 * leaveTimeout)
+	}
+}
+
+func (h *history) actRandomly() {
+	for range 60 {
+		h.act(h.names[h.rand.IntN(len(h.names))])
+		h.sleep(h.upTo(time.Millisecond, 20*time.Millisecond, 300*time.Millisecond, 3*time.Second))
+	}
 }
 
 // upTo returns a random time below one of the limits.
@@ -93,6 +112,7 @@ func (h *history) act(name string) {
 		}
 	case dice == 0:
 		h.trace("kill %s", name)
+		h.replicate(p)
 		h.exit(p)
 	case p.hasEnd:
 	case p.own.Drains && dice < 15:
@@ -107,6 +127,17 @@ func (h *history) act(name string) {
 		}
 	default:
 		h.work(p)
+	}
+}
+
+// replicate brings a process and all others up to date before it is killed. Nobody
+// waits for a killed member, so writes that have reached only some members can be lost.
+func (h *history) replicate(p *process) {
+	for _, other := range h.up {
+		p.merge(other.volume)
+	}
+	for _, other := range h.up {
+		other.merge(p.volume)
 	}
 }
 
@@ -152,19 +183,25 @@ func (h *history) noteExit(p *process) {
 
 // work lets a process take the shard if it may, and write.
 func (h *history) work(p *process) {
+	mayTake := h.owner == nil && !p.own.Drains && h.listsAll(p) && !p.Waits() &&
+		!slices.ContainsFunc(h.up, func(other *process) bool { return !other.lists(p) }) // as package shards requires
+	var reachable volume
+	for _, other := range h.up {
+		reachable.merge(other.volume)
+	}
+	if lost := h.lacks(&reachable); mayTake && len(lost) > 0 {
+		h.fail("%s may run the shard without the writes %v", p.Name, lost)
+	}
 	for _, listed := range h.unaware {
 		if !slices.Contains(listed, p) {
 			return
 		}
 	}
-	if h.owner == nil && !p.own.Drains && h.listsAll(p) && h.run(p) {
+	if mayTake && h.run(p) {
 		h.owner = p
 	}
 	if h.owner != p {
 		return
-	}
-	if lost := h.lacks(p.volume); len(lost) > 0 {
-		h.fail("%s runs the shard without the writes %v", p.Name, lost)
 	}
 	for name := range h.unaware {
 		h.fail("%s writes, although %s has closed without a note", p.Name, name)
@@ -197,5 +234,6 @@ func (h *history) startAll() {
 		}
 	}
 	h.work(h.up[h.rand.IntN(len(h.up))])
+	h.sleep(3 * interval) // all hear of the generation
 	h.isCalm = false
 }

@@ -173,7 +173,7 @@ func (m *Machine) Close(voters []string) {
 // Answered passes on the answer to an Ask.
 func (m *Machine) Answered(ask Ask, a Answer) {
 	if ask.Request.IsOfClose() {
-		m.surveyAnswered(ask.To.Name, a)
+		m.surveyAnswered(ask.To.Process, a)
 	} else {
 		m.follower.noteAnswer(ask.To, &a.Report)
 	}
@@ -183,7 +183,7 @@ func (m *Machine) Answered(ask Ask, a Answer) {
 // exited or is about to. It matters only if the request is that of a close.
 func (m *Machine) Unanswered(ask Ask, isGone bool) {
 	if ask.Request.IsOfClose() {
-		m.surveyUnanswered(ask.To.Name, isGone)
+		m.surveyUnanswered(ask.To.Process, isGone)
 	} else {
 		m.follower.noteAnswer(ask.To, nil)
 	}
@@ -199,7 +199,7 @@ func (m *Machine) Fetched(f Fetch, isComplete bool) {
 	case f.purpose == toFollow:
 		m.follower.noteFetch(isComplete)
 	case f.purpose == toClose:
-		m.surveyFetched(f.From.Name, isComplete)
+		m.surveyFetched(f.From.Process, isComplete)
 	case isComplete:
 		m.noteFinal(f.From.Process)
 	}
