@@ -3,6 +3,8 @@ package codec
 // This file recognizes the elements of an array after an update. They can move, so a
 // position alone would give the unknown fields of one element to another.
 
+import "slices"
+
 // origins returns for each element of is its position in was, or -1 if it is new. An
 // element is recognized if it is unchanged, or else by a field that identifies it.
 func origins(was, is []*node) []int {
@@ -47,37 +49,56 @@ func (m *matching) pairMoved(was, is []*node) {
 	}
 }
 
-// pairChanged pairs the objects that share an identifier which no other element has,
-// and the arrays that have the same position.
+// pairChanged pairs the objects that their identifiers recognize, and the arrays that
+// have the same position.
 func (m *matching) pairChanged(was, is []*node) {
-	before, after := identifiers(was), identifiers(is)
+	before, after := positions(was), positions(is)
 	for i, element := range is {
+		var clues []int
 		if element.kind == '[' && i < len(was) && was[i].kind == '[' {
-			m.pair(i, i)
+			clues = append(clues, i)
 		}
-		for _, member := range element.parts {
-			id := identifier{member.name, member.text}
+		for _, id := range identifiers(element) {
 			if len(before[id]) == 1 && len(after[id]) == 1 {
-				m.pair(before[id][0], i)
+				clues = append(clues, before[id][0])
 			}
+		}
+		switch clues = slices.Compact(clues); {
+		case len(clues) == 1:
+			m.pair(clues[0], i)
+		case len(was) == len(is) && slices.Contains(clues, i): // one of the two has changed in place
+			m.pair(i, i)
 		}
 	}
 }
 
-// identifier is an object's first member, or one with text. Other numbers, such as a
-// quantity, are too often equal by chance.
+// identifier is a member that may identify an object.
 type identifier struct{ name, text string }
 
-// identifiers returns the positions of the elements that have each identifier.
-func identifiers(elements []*node) map[identifier][]int {
-	positions := make(map[identifier][]int)
-	for i, element := range elements {
-		for k, member := range element.parts {
-			if element.kind == '{' && (k == 0 || member.isText()) {
-				id := identifier{member.name, member.text}
-				positions[id] = append(positions[id], i)
-			}
+// identifiers returns an object's first member, and its first one with text. The others,
+// such as a quantity or a status, are too often equal by chance.
+func identifiers(element *node) (ids []identifier) {
+	if element.kind != '{' {
+		return nil
+	}
+	for k, member := range element.parts {
+		if k == 0 || member.isText() {
+			ids = append(ids, identifier{member.name, member.text})
+		}
+		if member.isText() {
+			break
 		}
 	}
-	return positions
+	return ids
+}
+
+// positions returns the positions of the elements that have each identifier.
+func positions(elements []*node) map[identifier][]int {
+	all := make(map[identifier][]int)
+	for i, element := range elements {
+		for _, id := range identifiers(element) {
+			all[id] = append(all[id], i)
+		}
+	}
+	return all
 }

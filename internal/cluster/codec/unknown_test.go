@@ -89,6 +89,29 @@ func TestUnknownFields(t *testing.T) {
 	}
 }
 
+func TestNoElementGetsUnknownFieldsOfAnother(t *testing.T) {
+	type line struct {
+		Count        int
+		Name, Status string
+	}
+	const stored = `[{"Count":1,"Name":"a","Status":"sent","X":1},{"Count":2,"Name":"b","Status":"open","X":2}]`
+	for what, c := range map[string]struct {
+		result []line
+		want   []int // of X; 0: none
+	}{
+		"one count becomes that of another": {[]line{{2, "a", "sent"}, {3, "b", "open"}}, []int{1, 2}},
+		"the same, beside a removal":        {[]line{{2, "a", "sent"}}, []int{0}},
+		"a new element has an old status":   {[]line{{1, "a", "sent"}, {3, "c", "open"}}, []int{1, 0}},
+	} {
+		var got []struct{ X int }
+		updated := update(t, stored, func(lines *[]line) { *lines = c.result })
+		err := json.Unmarshal([]byte(updated), &got)
+		if err != nil || !slices.EqualFunc(got, c.want, func(e struct{ X int }, x int) bool { return e.X == x }) {
+			t.Errorf("%s: the value becomes %s", what, updated)
+		}
+	}
+}
+
 func TestUnknownFieldsInStreamedValue(t *testing.T) {
 	if got := update(t, `{"Name":"a","X":1}`, func(s *streamed[item]) { s.v.Count++ }); got != `{"Name":"a","Count":1,"X":1}` {
 		t.Errorf("the value becomes %s", got)
