@@ -71,7 +71,7 @@ func (n *Node) shardsWait(s *Shards) (isHeld bool, reason error) {
 	switch h, isHeld := n.serving.successions.holdupOf(name); {
 	case len(h.Absent) > 0:
 		return isHeld, fmt.Errorf("the shards %q wait for members that ran longer and may have newer state: %s. "+
-			"Start these members. To give their state up instead, %s",
+			"Start these members, or check the network to them. To give their state up instead, %s",
 			name, someNames(h.Absent), adviseRemoval(&n.conf, n.Self().Addr.String(), h.Absent))
 	case len(h.Sources) > 0:
 		return isHeld, fmt.Errorf("the shards %q wait until the newer maps of %s have arrived "+

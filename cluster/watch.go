@@ -20,7 +20,8 @@ type Change[T any] struct {
 	Undecodable bool
 
 	// Expired is true if the value's TTL has ended. Deleted is then true as well.
-	// If this node has missed the write that set the TTL, it sees only a deletion.
+	// Members can disagree on it: one that has missed the write that set the TTL sees
+	// only a deletion, and one that has missed a Delete can see an expiry.
 	Expired bool
 
 	// EndOfSnapshot is true in one Change of [Map.WatchPrefix], which is about no
@@ -45,7 +46,8 @@ func (m *Map[T]) Watch(ctx context.Context) iter.Seq[Change[T]] {
 // After the current entries, it returns one Change with EndOfSnapshot. The loop has
 // then seen each key that this node had when WatchPrefix was called. If the map was not
 // loaded yet, that Change follows the loaded entries, when [Map.Wait] would return nil.
-// So it does not come before Start has returned, or during [ErrNotLoaded].
+// So it does not come before Start has returned, or during [ErrNotLoaded]. Changes,
+// including deletions, can precede it.
 func (m *Map[T]) WatchPrefix(ctx context.Context, prefix string) iter.Seq[Change[T]] {
 	w := m.watchKeys(ctx, prefix)
 	w.markWhenLoaded()

@@ -89,6 +89,6 @@ func (n *Node) foundingProblems() []Problem {
 		return nil
 	}
 	return []Problem{newProblem(StartedAlone, n.Founded, "This node has started a new cluster without an answer from %s. "+
-		"If a cluster runs there, this node lacks its state, and a rolling deploy would lose it. "+
-		"Config.StrictBootstrap prevents that, and so does discover.Run without Config.MayStartEmpty.", enumerate(unheard))}
+		"If a cluster runs there, this node lacks its state, and its writes or a rolling deploy can overwrite that. "+
+		"Config.StrictBootstrap prevents that. Unless the node has run with its data directory before, so does discover.Run without Config.MayStartEmpty.", enumerate(unheard))}
 }

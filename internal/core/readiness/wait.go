@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-var errYoung = errors.New("this node lacks the state, and gives running members time to find it before it starts a cluster")
+var errYoung = errors.New("this node gives running members time to find it before it starts a cluster")
 
 // IsYoung reports whether the node only waits to be found. Reason then names the way out.
 func (v Verdict) IsYoung() bool { return errors.Is(v.Reason, errYoung) }
