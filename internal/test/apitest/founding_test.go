@@ -189,7 +189,8 @@ func TestWaitOfFirstStartIsVisible(t *testing.T) {
 			reports := map[string]string{"CheckReady": fmt.Sprint(k.list.CheckReady()), "the log": k.log.String()}
 			k.stop()
 			err := <-k.started
-			if reports["the error of the start"] = fmt.Sprint(err); !errors.Is(err, context.Canceled) {
+			reports["the error of the start"] = fmt.Sprint(err)
+			if !errors.Is(err, context.Canceled) {
 				b.t.Errorf("the start has ended with %v", err)
 			}
 			for where, text := range reports {
