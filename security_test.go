@@ -346,7 +346,7 @@ func printCluster(t *testing.T, env *Env, setKey func(*Config)) {
 		setKey(conf)
 		node = cluster.New(conf, opts)
 		defer node.Close()
-		query, shards := cluster.Query[int, int]{Name: "query"}, cluster.OpenShards(node, "shards", 1)
+		query, shards := cluster.Query[int, int]{Name: "query"}, cluster.OpenShards(node, "shards", 1, cluster.WithSplitBrain())
 		must(query.Handle(node, func(context.Context, string, int) (int, error) { return 0, nil }))
 		own := []any{
 			node, &query, shards, node.Quorum([]string{"a", "b"}, time.Second), cluster.OpenMap[int](node, "map"),

@@ -60,7 +60,7 @@ func (c *testCluster) newHooked(name string, enter func(h *hooked, callback stri
 	c.opts = Options{}
 	seeds := h.opts.Seeds
 	h.opts.Seeds = func(ctx context.Context) ([]string, error) { h.enter("Seeds"); return seeds(ctx) }
-	h.prices, h.own, h.shared = OpenMap[price](h.Node, "prices"), OpenShards(h.Node, "own", 1), OpenShards(h.Node, "shared", 1)
+	h.prices, h.own, h.shared = OpenMap[price](h.Node, "prices"), OpenShards(h.Node, "own", 1, WithSplitBrain()), OpenShards(h.Node, "shared", 1, WithSplitBrain())
 	_ = hookQuery.Handle(h.Node, func(context.Context, string, int) (int, error) { h.enter("Query.Handle"); return 0, nil })
 	_ = idleQuery.Handle(h.Node, func(context.Context, string, int) (int, error) { return 0, nil })
 	go h.own.Run(c.t.Context(), func(ctx context.Context, shard Shard) {
@@ -78,7 +78,7 @@ func (c *testCluster) startPartner() *Node {
 	n := c.add(c.newWith("n0", encrypt))
 	_ = OpenMap[price](n, "prices").Put("tea", price{250})
 	_ = idleQuery.Handle(n, func(context.Context, string, int) (int, error) { return 0, nil })
-	go OpenShards(n, "shared", 1).Run(c.t.Context(), func(ctx context.Context, shard Shard) {
+	go OpenShards(n, "shared", 1, WithSplitBrain()).Run(c.t.Context(), func(ctx context.Context, shard Shard) {
 		_ = idleShardQuery.Handle(shard, func(context.Context, string, int) (int, error) { return 0, nil })
 		<-ctx.Done()
 	})

@@ -77,7 +77,7 @@ func TestWholeAPIDuringStartAndClose(t *testing.T) {
 			n := c.newWith(fmt.Sprint("racing", i), encrypted)
 			values := []any{
 				n, OpenMap[int](n, "m"), OpenMemberMap[int](n, "mm"), OpenTopic[int](n, "t"),
-				OpenShards(n, "s", 4), n.Quorum([]string{"n0"}, time.Second), Query[int, int]{Name: "q"},
+				OpenShards(n, "s", 4, WithSplitBrain()), n.Quorum([]string{"n0"}, time.Second), Query[int, int]{Name: "q"},
 			}
 			var calls sync.WaitGroup
 			for method := range methodsOf(values...) {

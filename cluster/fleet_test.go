@@ -23,9 +23,9 @@ import (
 type fleet struct {
 	t       *testing.T
 	net     *testbed.Bed
-	count   int // of the shards; 0: the workers open none
-	options []cluster.ShardOption
-	service func(*worker) // unless nil, start calls it for each worker with shards
+	count   int                   // of the shards; 0: the workers open none
+	options []cluster.ShardOption // WithSplitBrain, and those of the test
+	service func(*worker)         // unless nil, start calls it for each worker with shards
 
 	unwatched bool // the workers set Config.DisableFastCrashDetection
 
@@ -67,7 +67,7 @@ func withSeededFleet(t *testing.T, seed uint64, n, count int, f func(*testing.T,
 		testbed.SleepToPresent()
 		network := testbed.New(t, memberlisttest.WithSeed(seed))
 		fl := &fleet{
-			t: t, net: network, count: count, options: options, workers: make(map[string]*worker),
+			t: t, net: network, count: count, options: append([]cluster.ShardOption{cluster.WithSplitBrain()}, options...), workers: make(map[string]*worker),
 			running: make(map[int][]*worker), endedAt: make(map[int]time.Time), epochs: make(map[int]uint64),
 		}
 		fl.setLoss(0)

@@ -91,7 +91,7 @@ func TestFirstChangeInCallback(t *testing.T) {
 			"delegate": func() { _ = a.Memberlist().SendBestEffort(c.Memberlist().LocalNode(), []byte("count")) },
 			"handler":  func() { _, _ = query.Call(t.Context(), a, "c", 0) },
 			"shard": func() {
-				_ = cluster.OpenShards(c, "shards", 1).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { count("shard"); <-ctx.Done() })
+				_ = cluster.OpenShards(c, "shards", 1, cluster.WithSplitBrain()).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { count("shard"); <-ctx.Done() })
 			},
 		} {
 			s.count("a", tenant)

@@ -33,7 +33,7 @@ func forEachWayToCall(t *testing.T, opts cluster.Options, handler textFunc, chec
 		for _, name := range []string{"local", "remote"} {
 			node := cluster.New(network.Config(name), opts)
 			defer node.Close()
-			shards := cluster.OpenShards(node, "shards", 1)
+			shards := cluster.OpenShards(node, "shards", 1, cluster.WithSplitBrain())
 			if err := errors.Join(query.Handle(node, handle), node.Start(t.Context())); err != nil {
 				t.Fatal(err)
 			}

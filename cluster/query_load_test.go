@@ -267,7 +267,7 @@ func TestShardQueryBetweenMembersWithoutPackets(t *testing.T) {
 			n := c.newWith(name, func(conf *memberlist.Config) {
 				conf.Transport = blockingTransport{conf.Transport.(*memberlisttest.Transport), blocked}
 			})
-			shards := OpenShards(n, "jobs", 1)
+			shards := OpenShards(n, "jobs", 1, WithSplitBrain())
 			if err := n.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}

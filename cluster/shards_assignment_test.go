@@ -47,7 +47,7 @@ func TestWithFewestMoves(t *testing.T) {
 	withFleet(t, 6, 64, func(t *testing.T, f *fleet) {
 		f.wantEvenLoads()
 		odd := f.start("odd", cluster.Options{}, func(w *worker) {
-			w.jobs = cluster.OpenShards(w.Node, "jobs", f.count, cluster.WithFewestMoves())
+			w.jobs = cluster.OpenShards(w.Node, "jobs", f.count, cluster.WithFewestMoves(), cluster.WithSplitBrain())
 		})
 		time.Sleep(2 * time.Second)
 		for _, name := range []string{"n1", "n2", "n3"} { // one option is enough for all
@@ -66,7 +66,7 @@ func TestWithFewestMoves(t *testing.T) {
 		f.wantEvenLoads()
 
 		ctx, work := t.Context(), func(context.Context, cluster.Shard) {}
-		err := cluster.OpenShards(f.get("n0").Node, "jobs", f.count, cluster.WithFewestMoves()).Run(ctx, work)
+		err := cluster.OpenShards(f.get("n0").Node, "jobs", f.count, cluster.WithFewestMoves(), cluster.WithSplitBrain()).Run(ctx, work)
 		if !errors.Is(err, cluster.ErrInvalidName) {
 			t.Errorf("opening the shards with another option: %v", err)
 		}

@@ -344,7 +344,7 @@ func (b *badDays) awaitCrash() *worker {
 // workers, one at a time. A long test has each of them.
 func (f *fleet) playBadDays(seed uint64, r *rand.Rand) {
 	b := &badDays{
-		fleet: f, rand: r, hasQuorum: len(f.options) > 0, crashed: make(chan *worker, 16),
+		fleet: f, rand: r, hasQuorum: len(f.options) > 1, crashed: make(chan *worker, 16),
 		poison: make(chan struct{}), stored: make(map[*worker][]string), loaded: make(map[string]bool),
 	}
 	f.service = b.serve

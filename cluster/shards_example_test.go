@@ -39,7 +39,7 @@ func ExampleShards_Run() {
 	run := func(name string) *cluster.Node {
 		node := newWorker(network, name, nil)
 		positions := cluster.OpenMap[int](node, "positions")
-		importer := cluster.OpenShards(node, "importer", 1)
+		importer := cluster.OpenShards(node, "importer", 1, cluster.WithSplitBrain())
 		start(node)
 		go importer.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
 			position, _, err := positions.Lookup("orders")
@@ -82,7 +82,7 @@ func ExampleShardQuery() {
 	start(worker, gateway)
 	add := cluster.ShardQuery[int, int]{Name: "add"}
 
-	go cluster.OpenShards(worker, "counters", 16).Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
+	go cluster.OpenShards(worker, "counters", 16, cluster.WithSplitBrain()).Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
 		err := add.Handle(shard, func(ctx context.Context, key string, n int) (total int, err error) {
 			err = counts.Update(key, func(old int, _ bool) (int, error) {
 				total = old + n
@@ -99,7 +99,7 @@ func ExampleShardQuery() {
 		<-ctx.Done()
 	})
 
-	counters := cluster.OpenShards(gateway, "counters", 16)
+	counters := cluster.OpenShards(gateway, "counters", 16, cluster.WithSplitBrain())
 	fmt.Println(add.Call(context.Background(), counters, "customer-17", 1))
 	// Output: 1 <nil>
 }
@@ -110,7 +110,7 @@ func ExampleShards_Do() {
 	defer network.Close()
 	node := newWorker(network, "a", map[string]string{"http-port": "8080"})
 	defer node.Close()
-	carts := cluster.OpenShards(node, "carts", 16)
+	carts := cluster.OpenShards(node, "carts", 16, cluster.WithSplitBrain())
 	start(node)
 
 	var visits [16]atomic.Int64 // the state of each shard
@@ -143,7 +143,7 @@ func ExampleShard_Ending() {
 	defer network.Close()
 	node := newWorker(network, "a", nil)
 	defer node.Close()
-	rooms := cluster.OpenShards(node, "rooms", 16)
+	rooms := cluster.OpenShards(node, "rooms", 16, cluster.WithSplitBrain())
 	start(node)
 	go rooms.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
 		shard.Ready()
@@ -228,7 +228,7 @@ func ExampleShards() {
 	stopped, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	node := cluster.New(memberlist.DefaultLANConfig(), cluster.Options{Seeds: discover.Static("workers.example.com")})
-	jobs := cluster.OpenShards(node, "jobs", 256)
+	jobs := cluster.OpenShards(node, "jobs", 256, cluster.WithSplitBrain())
 	if err := node.Start(stopped); err != nil {
 		log.Fatal(err)
 	}

@@ -111,7 +111,7 @@ func TestInvalidGracePeriod(t *testing.T) {
 			name  string
 			grace time.Duration
 		}{{"negative", -time.Second}, {"without a unit", 30}, {"jobs", time.Minute}} {
-			opened := cluster.OpenShards(f.get("n0").Node, c.name, 1, cluster.WithGracePeriod(c.grace))
+			opened := cluster.OpenShards(f.get("n0").Node, c.name, 1, cluster.WithGracePeriod(c.grace), cluster.WithSplitBrain())
 			if err := opened.Do(t.Context(), "", func(context.Context, cluster.Shard) {}); err == nil || !strings.Contains(err.Error(), "grace period") {
 				t.Errorf("%s: %v", c.name, err)
 			}
@@ -312,7 +312,7 @@ func TestRequestsOfSeveralNames(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 				n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
-				all := []*cluster.Shards{n0.jobs, cluster.OpenShards(n0.Node, "rooms", 1)}
+				all := []*cluster.Shards{n0.jobs, cluster.OpenShards(n0.Node, "rooms", 1, cluster.WithSplitBrain())}
 				go all[1].Run(n0.ctx, func(ctx context.Context, shard cluster.Shard) {
 					shard.Ready()
 					<-ctx.Done()

@@ -18,6 +18,7 @@ import (
 type ShardOption struct {
 	voters      []string // nil unless the option is WithQuorum
 	lease       time.Duration
+	splitBrain  bool
 	fewestMoves bool
 	grace       time.Duration
 }
@@ -55,6 +56,12 @@ func WithQuorum(voters []string, lease time.Duration) ShardOption {
 	return ShardOption{voters: slices.Compact(names), lease: lease}
 }
 
+// WithSplitBrain lets each side of a partition run all shards. Choose it if the work
+// must go on and may be done twice, or if a database checks [Shard].Epoch. If the
+// shards keep their state in a [Map], confirmed writes can be lost when the partition
+// heals. [WithQuorum] overrides it.
+func WithSplitBrain() ShardOption { return ShardOption{splitBrain: true} }
+
 // WithGracePeriod sets the time that the handlers of a [ShardQuery] and of
 // [Shards.Do] have to finish in a handoff. Then they are canceled. 0 means
 // 7 seconds. Other requests for the shard wait meanwhile, and so does
@@ -82,6 +89,10 @@ const leaseIntervals = 5
 // A node can open 32 names. If an argument is invalid, Start and Run return the
 // error.
 //
+// A node with seeds must say what happens in a partition: with [WithQuorum], only one
+// side runs the shards, and with [WithSplitBrain], both do. Otherwise Start fails, or
+// Run if the shards are opened later.
+//
 // count should be equal on all members. Otherwise the number of most members
 // that call Run applies, the other members run nothing, and Memberlist.Problems
 // reports it. Shards of different numbers never run at the same time.
@@ -90,9 +101,9 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 		return &Shards{err: errNoNode}
 	}
 	opts := shards.Options{Name: name, Self: n.conf.Name, Count: count, ProbeInterval: n.probeInterval()}
-	grace := defaultGracePeriod
+	grace, maySplit := defaultGracePeriod, n.opts.Seeds == nil
 	for _, o := range options {
-		grace = cmp.Or(o.grace, grace)
+		grace, maySplit = cmp.Or(o.grace, grace), maySplit || o.splitBrain
 		if o.fewestMoves {
 			opts.Method = shards.Rendezvous
 		}
@@ -101,7 +112,7 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 			opts.Lease = cmp.Or(o.lease, min(leaseIntervals*opts.ProbeInterval, shards.MaxLease))
 		}
 	}
-	s, err := n.serving.open(opts, grace)
+	s, err := n.serving.open(opts, grace, maySplit)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err != nil {
@@ -122,12 +133,15 @@ func (n *Node) probeInterval() time.Duration {
 }
 
 // checkShards returns an error if the arguments of OpenShards are invalid.
-func checkShards(o *shards.Options) error {
+func checkShards(o *shards.Options, maySplit bool) error {
 	switch {
 	case o.Name == "" || len(o.Name) > replica.MaxName || !utf8.ValidString(o.Name):
 		return fmt.Errorf("%w: shards %.70q: a name has 1 to %d bytes of UTF-8", ErrInvalidName, o.Name, replica.MaxName)
 	case o.Count < 1 || o.Count > shards.MaxCount:
 		return fmt.Errorf("cluster: shards %q: the count is %d, but must be from 1 to %d", o.Name, o.Count, shards.MaxCount)
+	case o.Voters == nil && !maySplit:
+		return fmt.Errorf("cluster: shards %q: choose what happens in a partition: "+
+			"with the option WithQuorum, only one side runs the shards, and with WithSplitBrain, both do", o.Name)
 	case o.Voters == nil:
 		return nil
 	case len(o.Voters) == 0 || o.Voters[0] == "":
@@ -139,8 +153,8 @@ func checkShards(o *shards.Options) error {
 }
 
 // open implements OpenShards.
-func (s *serving) open(opts shards.Options, grace time.Duration) (*Shards, error) {
-	if err := checkShards(&opts); err != nil {
+func (s *serving) open(opts shards.Options, grace time.Duration, maySplit bool) (*Shards, error) {
+	if err := checkShards(&opts, maySplit); err != nil {
 		return nil, err
 	}
 	if err := text.CheckDuration(fmt.Sprintf("cluster: shards %q: the grace period", opts.Name), grace, text.MinTime); err != nil {

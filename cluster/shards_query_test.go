@@ -437,7 +437,7 @@ func TestShardQueryErrors(t *testing.T) {
 			"the maximum is 1048576":         call(fail, gateway.jobs, "", strings.Repeat("x", 1<<20)),
 			"must have 1 to 64":              call(cluster.ShardQuery[string, string]{}, gateway.jobs, "", ""),
 			`is assigned to "n0"`:            call(cluster.ShardQuery[string, string]{Name: "unknown"}, gateway.jobs, "", ""),
-			"count is 0":                     call(fail, cluster.OpenShards(gateway.Node, "invalid", 0), "", ""),
+			"count is 0":                     call(fail, cluster.OpenShards(gateway.Node, "invalid", 0, cluster.WithSplitBrain()), "", ""),
 			"not created with New":           call(fail, nil, "", ""),
 			"not from Shards.Run":            fail.Handle(cluster.Shard{}, handler),
 			"function is nil":                n0.jobs.Do(t.Context(), "", nil),

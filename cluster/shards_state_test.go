@@ -137,7 +137,7 @@ func TestStateFollowsNewCount(t *testing.T) {
 		start := func(name string, count int) {
 			f.start(name, cluster.Options{}, func(w *worker) {
 				stored := cluster.OpenMap[string](w.Node, "ended")
-				w.jobs = cluster.OpenShards(w.Node, "jobs", count)
+				w.jobs = cluster.OpenShards(w.Node, "jobs", count, cluster.WithSplitBrain())
 				w.work = func(ctx context.Context, shard cluster.Shard) {
 					if count == 8 {
 						seen <- len(maps.Collect(stored.All()))

@@ -29,7 +29,9 @@ func TestShardsFollowMembers(t *testing.T) {
 			}
 		}
 		n4 := f.start("n4", cluster.Options{Tags: map[string]string{"http": "8080"}})
-		router := f.start("router", cluster.Options{}, func(w *worker) { w.jobs, w.work = cluster.OpenShards(w.Node, "jobs", 64), nil })
+		router := f.start("router", cluster.Options{}, func(w *worker) {
+			w.jobs, w.work = cluster.OpenShards(w.Node, "jobs", 64, cluster.WithSplitBrain()), nil
+		})
 		f.start("other", cluster.Options{}, func(w *worker) { w.work = nil })
 		visitor := f.start("visitor", cluster.Options{Visitor: true})
 		time.Sleep(20 * time.Second)
@@ -138,9 +140,9 @@ func TestNamesakeRunsNoShards(t *testing.T) {
 	t.Parallel()
 	for name, beforeStart := range map[string]func(*testing.T, *cluster.Node){
 		"participant": func(t *testing.T, n *cluster.Node) {
-			go cluster.OpenShards(n, "jobs", 32).Run(t.Context(), func(context.Context, cluster.Shard) { t.Error("the namesake runs a shard") })
+			go cluster.OpenShards(n, "jobs", 32, cluster.WithSplitBrain()).Run(t.Context(), func(context.Context, cluster.Shard) { t.Error("the namesake runs a shard") })
 		},
-		"observer":       func(_ *testing.T, n *cluster.Node) { cluster.OpenShards(n, "jobs", 32) },
+		"observer":       func(_ *testing.T, n *cluster.Node) { cluster.OpenShards(n, "jobs", 32, cluster.WithSplitBrain()) },
 		"without shards": func(*testing.T, *cluster.Node) {},
 		"draining": func(t *testing.T, n *cluster.Node) {
 			if err := n.Drain(t.Context()); err != nil {
@@ -225,7 +227,7 @@ func TestNewMemberDoesNotWaitForPackets(t *testing.T) {
 		link.Set(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.999999999})
 		n1 := f.start("n1", cluster.Options{}, noShards)
 		var running atomic.Int32
-		go cluster.OpenShards(n1.Node, "jobs", 16).Run(n1.ctx, func(ctx context.Context, _ cluster.Shard) {
+		go cluster.OpenShards(n1.Node, "jobs", 16, cluster.WithSplitBrain()).Run(n1.ctx, func(ctx context.Context, _ cluster.Shard) {
 			running.Add(1)
 			<-ctx.Done()
 		})
@@ -339,7 +341,7 @@ func TestFunctionNeverReturns(t *testing.T) {
 func TestShardCountsDiffer(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 2, 16, func(t *testing.T, f *fleet) {
-		odd := f.start("odd", cluster.Options{}, func(w *worker) { w.jobs = cluster.OpenShards(w.Node, "jobs", 32) })
+		odd := f.start("odd", cluster.Options{}, func(w *worker) { w.jobs = cluster.OpenShards(w.Node, "jobs", 32, cluster.WithSplitBrain()) })
 		time.Sleep(10 * time.Second)
 		f.wantOnce()
 		f.wantProblem(odd, "shards_differ", "only members with 16")
@@ -382,9 +384,11 @@ func TestInvalidShards(t *testing.T) {
 	withFleet(t, 1, 4, func(t *testing.T, f *fleet) {
 		work := func(context.Context, cluster.Shard) {}
 		for text, open := range map[string]func(*cluster.Node) *cluster.Shards{
-			"1 to 64 bytes": func(n *cluster.Node) *cluster.Shards { return cluster.OpenShards(n, "", 1) },
-			"count is 0":    func(n *cluster.Node) *cluster.Shards { return cluster.OpenShards(n, "a", 0) },
-			"to 16384":      func(n *cluster.Node) *cluster.Shards { return cluster.OpenShards(n, "a", 1<<30) },
+			"1 to 64 bytes": func(n *cluster.Node) *cluster.Shards { return cluster.OpenShards(n, "", 1, cluster.WithSplitBrain()) },
+			"count is 0":    func(n *cluster.Node) *cluster.Shards { return cluster.OpenShards(n, "a", 0, cluster.WithSplitBrain()) },
+			"to 16384": func(n *cluster.Node) *cluster.Shards {
+				return cluster.OpenShards(n, "a", 1<<30, cluster.WithSplitBrain())
+			},
 			"voters": func(n *cluster.Node) *cluster.Shards {
 				return cluster.OpenShards(n, "a", 1, cluster.WithQuorum(nil, 0))
 			},
@@ -392,12 +396,12 @@ func TestInvalidShards(t *testing.T) {
 				return cluster.OpenShards(n, "a", 1, cluster.WithQuorum([]string{"a"}, 5))
 			},
 			"another count": func(n *cluster.Node) *cluster.Shards {
-				cluster.OpenShards(n, "a", 2)
-				return cluster.OpenShards(n, "a", 1)
+				cluster.OpenShards(n, "a", 2, cluster.WithSplitBrain())
+				return cluster.OpenShards(n, "a", 1, cluster.WithSplitBrain())
 			},
 			"at most 32": func(n *cluster.Node) (s *cluster.Shards) {
 				for i := range 33 {
-					s = cluster.OpenShards(n, fmt.Sprint(i), 1)
+					s = cluster.OpenShards(n, fmt.Sprint(i), 1, cluster.WithSplitBrain())
 				}
 				return s
 			},
@@ -412,7 +416,7 @@ func TestInvalidShards(t *testing.T) {
 			}
 		}
 		n0 := f.get("n0")
-		if cluster.OpenShards(n0.Node, "jobs", 4) != n0.jobs || n0.jobs.Run(t.Context(), work) == nil || n0.jobs.Run(f.t.Context(), nil) == nil {
+		if cluster.OpenShards(n0.Node, "jobs", 4, cluster.WithSplitBrain()) != n0.jobs || n0.jobs.Run(t.Context(), work) == nil || n0.jobs.Run(f.t.Context(), nil) == nil {
 			t.Error("a second OpenShards returns other shards, or an invalid Run returns nil")
 		}
 		f.remove(n0)
@@ -428,7 +432,7 @@ func TestManySingletons(t *testing.T) {
 	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		for _, w := range f.all() {
 			for i := range 32 {
-				go cluster.OpenShards(w.Node, fmt.Sprintf("%064d", i), 1).Run(w.ctx, func(ctx context.Context, s cluster.Shard) {
+				go cluster.OpenShards(w.Node, fmt.Sprintf("%064d", i), 1, cluster.WithSplitBrain()).Run(w.ctx, func(ctx context.Context, s cluster.Shard) {
 					s.Index = i
 					w.work(ctx, s)
 				})

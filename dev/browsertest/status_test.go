@@ -262,8 +262,8 @@ func TestPageOfCluster(t *testing.T) {
 		if err := node.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		go cluster.OpenShards(node, "cron", 1).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
-		go cluster.OpenShards(node, "jobs", 64).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
+		go cluster.OpenShards(node, "cron", 1, cluster.WithSplitBrain()).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
+		go cluster.OpenShards(node, "jobs", 64, cluster.WithSplitBrain()).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
 		nodes = append(nodes, node)
 	}
 	b := open(t, serve(t, status.Handler(nodes[0].Memberlist())))

@@ -47,7 +47,7 @@ type member struct {
 func start(t *testing.T, network *memberlisttest.Network, name string, spans sdktrace.SpanProcessor) member {
 	node := cluster.New(network.Config(name), cluster.Options{Seeds: discover.Static(network.Addr("a")), Propagator: tracing()})
 	t.Cleanup(func() { _ = node.Close() })
-	m := member{node, cluster.OpenShards(node, "orders", 1), sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer(name)}
+	m := member{node, cluster.OpenShards(node, "orders", 1, cluster.WithSplitBrain()), sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer(name)}
 	err := price.Handle(node, func(ctx context.Context, _, _ string) (string, error) {
 		ctx, span := m.tracer.Start(ctx, "price on "+name)
 		defer span.End()

@@ -126,7 +126,7 @@ func (n *node) start(addrs []string) error {
 	conf.LogOutput = io.Discard
 	n.shared = shared.New(conf, shared.Options{LeaveTimeout: leaveTimeout})
 	n.values = shared.OpenMap[string](n.shared, "values")
-	jobs := shared.OpenShards(n.shared, "jobs", numShards)
+	jobs := shared.OpenShards(n.shared, "jobs", numShards, shared.WithSplitBrain())
 	if err := n.shared.Start(context.Background()); err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}

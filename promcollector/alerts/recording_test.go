@@ -105,7 +105,7 @@ func (j *job) startNode(name string, opts cluster.Options) *cluster.Node {
 
 // runShards runs a function for the shards of a node.
 func (j *job) runShards(node *cluster.Node, f func(context.Context, cluster.Shard)) {
-	go cluster.OpenShards(node, "jobs", 8).Run(j.t.Context(), f)
+	go cluster.OpenShards(node, "jobs", 8, cluster.WithSplitBrain()).Run(j.t.Context(), f)
 }
 
 func untilMoved(ctx context.Context, _ cluster.Shard) { <-ctx.Done() }

@@ -72,9 +72,9 @@ func runMember(s settings) error {
 	conf.Name, conf.Transport = s.Name, transport
 	conf.ProbeInterval, conf.ProbeTimeout = s.ProbeInterval, s.ProbeInterval/2
 	node := cluster.New(conf, cluster.Options{Seeds: discover.Static(s.Seeds...)})
-	var options []cluster.ShardOption
+	options := []cluster.ShardOption{cluster.WithSplitBrain()}
 	if len(s.Voters) > 0 {
-		options = append(options, cluster.WithQuorum(s.Voters, 0))
+		options[0] = cluster.WithQuorum(s.Voters, 0)
 	}
 	counters := cluster.OpenShards(node, "counters", numShards, options...)
 	count := countInMap(cluster.OpenMap[map[string]int](node, "counts"))

@@ -62,9 +62,9 @@ func customer(i int) string { return fmt.Sprint("customer-", i) }
 func counts(p *pod) *cluster.Map[int] { return cluster.OpenMap[int](p.Node, "counts") }
 
 func (c *counter) open(f *fleet, p *pod) handler {
-	var options []cluster.ShardOption
+	options := []cluster.ShardOption{cluster.WithSplitBrain()}
 	if c.quorum {
-		options = append(options, cluster.WithQuorum([]string{"w0", "w1", "w2"}, lease))
+		options[0] = cluster.WithQuorum([]string{"w0", "w1", "w2"}, lease)
 	}
 	totals, shards := counts(p), cluster.OpenShards(p.Node, "counters", shardCount, options...)
 	go shards.Run(p.ctx, func(ctx context.Context, shard cluster.Shard) {

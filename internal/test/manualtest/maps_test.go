@@ -50,7 +50,7 @@ func (s *storing) newNode(name string, opts cluster.Options) *cluster.Node {
 
 func (s *storing) start(name string, opts cluster.Options) *member {
 	node := s.newNode(name, opts)
-	shards, counts := cluster.OpenShards(node, "counters", 4), cluster.OpenMap[int](node, "counts")
+	shards, counts := cluster.OpenShards(node, "counters", 4, cluster.WithSplitBrain()), cluster.OpenMap[int](node, "counts")
 	check(s.t, node.Start(s.t.Context()))
 	go shards.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) { count(ctx, shard, node, counts) })
 	return &member{name, node, shards}

@@ -70,7 +70,7 @@ const hostTimeout = time.Second
 // startService starts the members, and waits until their shards run. program
 // opens what a member needs, and returns the function of its shards.
 func startService(t *testing.T, count int, program func(*member) func(context.Context, cluster.Shard), options ...cluster.ShardOption) *service {
-	s := &service{t: t, count: count, options: options, program: program, members: make(map[string]*member)}
+	s := &service{t: t, count: count, options: append(options, cluster.WithSplitBrain()), program: program, members: make(map[string]*member)}
 	s.network = testbed.New(t, memberlisttest.WithSeed(longtest.Seed(t)))
 	s.network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 	for _, name := range names {

@@ -188,7 +188,7 @@ func TestStateFollowsShardToMemberThatMoves(t *testing.T) {
 		var starts, stale atomic.Int32
 		for _, name := range []string{"a", "b"} {
 			p := s.start(name, nil)
-			go cluster.OpenShards(p.Node, "jobs", 2).Run(s.Context(), func(ctx context.Context, shard cluster.Shard) {
+			go cluster.OpenShards(p.Node, "jobs", 2, cluster.WithSplitBrain()).Run(s.Context(), func(ctx context.Context, shard cluster.Shard) {
 				key := fmt.Sprint(shard.Index)
 				if _, ok := p.values.Get(key); starts.Add(1) > 2 && !ok {
 					stale.Add(1)

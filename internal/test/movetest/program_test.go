@@ -114,7 +114,7 @@ func (p *process) open(ctx context.Context) error {
 
 func (p *process) openShards() {
 	p.shards = []*cluster.Shards{
-		cluster.OpenShards(p.Node, "plain", shardCount),
+		cluster.OpenShards(p.Node, "plain", shardCount, cluster.WithSplitBrain()),
 		cluster.OpenShards(p.Node, "quorum", shardCount, cluster.WithQuorum(voters, 0)),
 	}
 }

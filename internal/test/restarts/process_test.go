@@ -48,7 +48,7 @@ func runCounter(dir string, seeds []string) error {
 		opts.Seeds = discover.Static(seeds...)
 	}
 	node := cluster.New(conf, opts)
-	shards, counts := cluster.OpenShards(node, "counter", 1), cluster.OpenMap[int](node, "counts")
+	shards, counts := cluster.OpenShards(node, "counter", 1, cluster.WithSplitBrain()), cluster.OpenMap[int](node, "counts")
 	if err := node.Start(stopped); err != nil {
 		return err
 	}

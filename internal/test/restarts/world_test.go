@@ -168,14 +168,14 @@ func (w *world) newMember(p program, name string) *member {
 		m.lists("")
 	}
 	if p.singleton {
-		go cluster.OpenShards(m.Node, "cron", 1).Run(context.Background(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
+		go cluster.OpenShards(m.Node, "cron", 1, cluster.WithSplitBrain()).Run(context.Background(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
 	}
 	if p.noShards {
 		return m
 	}
-	var options []cluster.ShardOption
+	options := []cluster.ShardOption{cluster.WithSplitBrain()}
 	if p.voters != nil {
-		options = append(options, cluster.WithQuorum(p.voters, 0))
+		options[0] = cluster.WithQuorum(p.voters, 0)
 	}
 	m.shards = cluster.OpenShards(m.Node, "lists", 4, options...)
 	if !p.onlyCalls {

@@ -16,7 +16,7 @@ var increment = cluster.ShardQuery[struct{}, int]{Name: "increment"}
 
 // runCounters opens and runs the shards that serve increment.
 func runCounters(node *cluster.Node) *cluster.Shards {
-	shards, counts := cluster.OpenShards(node, "counters", 6), cluster.OpenMap[int](node, "counts")
+	shards, counts := cluster.OpenShards(node, "counters", 6, cluster.WithSplitBrain()), cluster.OpenMap[int](node, "counts")
 	handle := func(ctx context.Context, key string, _ struct{}) (count int, _ error) {
 		err := counts.Update(key, func(old int, _ bool) (int, error) {
 			count = old + 1

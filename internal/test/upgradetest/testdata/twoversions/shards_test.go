@@ -63,7 +63,7 @@ func currentWorker(running *atomic.Int64) version {
 		conf := memberlist.DefaultLANConfig()
 		conf.Name, conf.Transport, conf.LogOutput = name, h.net.Transport(name), io.Discard
 		node := cluster.New(conf, cluster.Options{Seeds: h.seeds, Dir: h.dirOf(name)})
-		go cluster.OpenShards(node, "jobs", numShards).Run(context.Background(), func(ctx context.Context, _ cluster.Shard) { count(ctx, running) })
+		go cluster.OpenShards(node, "jobs", numShards, cluster.WithSplitBrain()).Run(context.Background(), func(ctx context.Context, _ cluster.Shard) { count(ctx, running) })
 		return member{node, cluster.OpenMap[int](node, "values"), cluster.ErrFull}
 	}
 }
