@@ -66,18 +66,14 @@ func (m *Map) visible(key string) *Entry {
 	return m.table.find(key)
 }
 
-func (e *Entry) export() Value {
-	v := e.exportWithoutMemo()
-	v.Memo = e.memo
-	return v
-}
+func (e *Entry) export() Value { return e.exportWith(e.memo) }
 
-// exportWithoutMemo reads only fields that never change.
-func (e *Entry) exportWithoutMemo() Value {
+// exportWith is export with another memo. It reads only fields that never change.
+func (e *Entry) exportWith(memo any) Value {
 	if e.isDraft {
-		return Value{Data: e.Value, Writer: e.Writer, End: e.End()}
+		return Value{Data: e.Value, Writer: e.Writer, End: e.End(), Memo: memo}
 	}
-	return Value{Data: e.Value, Writer: e.Writer, Version: e.Version, End: e.End()}
+	return Value{Data: e.Value, Writer: e.Writer, Version: e.Version, End: e.End(), Memo: memo}
 }
 
 // Get returns the value of a key. It returns false if the key does not exist,

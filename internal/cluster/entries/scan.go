@@ -128,7 +128,7 @@ type Snapshot []*Entry
 // All yields the keys and values, without their memos.
 func (s Snapshot) All(yield func(key string, v Value) bool) {
 	for _, e := range s {
-		if !yield(e.Key, e.exportWithoutMemo()) {
+		if !yield(e.Key, e.exportWith(nil)) {
 			return
 		}
 	}
