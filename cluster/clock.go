@@ -4,6 +4,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
@@ -12,8 +13,9 @@ import (
 // clock measures the time since its creation, including the time during which
 // the computer was suspended. On Linux, Go's monotonic clock stops during a
 // suspension, so clock uses the uptime in /proc/uptime. On systems without this
-// file, suspensions may not be counted. A clock is not safe for concurrent use.
+// file, suspensions may not be counted. A clock is safe for concurrent use.
 type clock struct {
+	mu          sync.Mutex
 	start       time.Time
 	startUptime time.Duration // uptime of the computer at start
 	suspended   time.Duration // total length of the suspensions since start
@@ -29,6 +31,8 @@ func newClock() clock { return clock{start: time.Now(), startUptime: uptime()} }
 
 // now returns the time since the creation of the clock, and the wall clock.
 func (c *clock) now() replica.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	now := time.Now()
 	elapsed := now.Sub(c.start)                       // on the monotonic clock
 	wallElapsed := now.Round(0).Sub(c.start.Round(0)) // on the wall clock, because Round(0) removes the monotonic clock

@@ -52,8 +52,11 @@ func (d *disk) Unsaved() (c journal.Changes) {
 	return c
 }
 
-// All implements journal.Source.
+// All implements journal.Source. Each rewrite of the file begins with it.
 func (d *disk) All() (all iter.Seq[[]byte]) {
+	d.mu.Lock()
+	d.latest = nil // a compaction takes changes outside of save
+	d.mu.Unlock()
 	d.node.updateStore(func(store *replica.Member, t replica.Time) { all = store.All(t) })
 	return all
 }
@@ -134,15 +137,25 @@ func (d *disk) wait(err error, compactAt time.Time) bool {
 func (d *disk) save(write func() error) error {
 	d.mu.Lock()
 	s := d.next
-	d.next = &save{done: make(chan struct{})}
+	d.latest, d.next = s, &save{done: make(chan struct{})}
 	drain(d.node.unsaved)
+	if len(d.files) == 0 {
+		drain(d.urgent) // whoever has asked for a write so far gets this one
+	}
 	d.mu.Unlock()
 	s.err = d.watch(write)
 	d.mu.Lock()
 	d.report(s.err)
-	d.mu.Unlock()
-	close(s.done)
+	answers := s.answers
+	s.answers = nil
 	if s.err != nil {
+		d.latest = nil
+	}
+	close(s.done)
+	d.mu.Unlock()
+	if s.err == nil {
+		d.node.sendMessages(answers)
+	} else {
 		d.node.drop("disk", "data not stored")
 		d.node.log.Warn("disk", "shared data could not be stored", logging.Error(s.err))
 	}

@@ -44,6 +44,12 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 // between Config.ProbeInterval and an hour. Give all members the same voters
 // and lease.
 //
+// The changes that a former owner makes to a [Map] lose to those of the next one,
+// whatever the clocks say. If a callback or handler has not returned when the next
+// owner may start, for example after a stall, all changes of maps on its node return
+// [ErrShardLost] until it has. So a callback must wait for the goroutines that
+// write for it.
+//
 // [Node.Sync] also waits for a majority of the voters if it is given the
 // context of a shard or its handler. [Node.Quorum] is unrelated to shards: it
 // only reports whether a majority is present.
@@ -169,7 +175,7 @@ func (s *serving) open(opts shards.Options, grace time.Duration, maySplit bool) 
 		return nil, fmt.Errorf("cluster: shards %q: a node can open at most %d names", opts.Name, maxOpenShards)
 	}
 	opts.Process = s.node.store.Process
-	sh := &Shards{node: s.node, count: opts.Count, grace: grace, runner: s.group.Open(opts, grace, newShardsClock())}
+	sh := &Shards{node: s.node, count: opts.Count, grace: grace, runner: s.group.Open(opts, grace, s.node.shardsTime)}
 	s.shards[opts.Name] = sh
 	if s.started {
 		sh.start()

@@ -19,12 +19,11 @@ func TestRequestAfterStallNeedsLease(t *testing.T) {
 		voter, n := c.nodes[0], c.nodes[1]
 		OpenShards(voter, "jobs", 1, WithQuorum([]string{"n0"}, 5*time.Second))
 		var stalled atomic.Int64 // time that has passed without a timer
-		clock := newShardsClock()
 		jobs := n.serving.group.Open(shards.Options{
 			Name: "jobs", Self: "n1", Process: n.store.Process, Count: 1,
 			ProbeInterval: time.Second, Voters: []string{"n0"}, Lease: 5 * time.Second,
 		}, defaultGracePeriod, func() shards.Time {
-			now := clock()
+			now := n.shardsTime()
 			now.Now += time.Duration(stalled.Load())
 			return now
 		})

@@ -10,8 +10,6 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/cluster/runner"
-	"github.com/memberlist/memberlist/internal/cluster/succession"
 )
 
 // ErrNotConfirmed is returned by Sync and Close if no other member has confirmed
@@ -45,8 +43,9 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 //
 // If ctx is derived from the context of a running shard with [WithQuorum], or of
 // one of its handlers, a majority of that shard's voters must have the changes of
-// maps in memory. Sync returns ErrNotConfirmed if that takes longer than the
-// lease, or if the shard is lost. One member still suffices for topics, member
+// maps: on the disk if a voter has Options.Dir, and otherwise in memory. Sync
+// returns ErrNotConfirmed if that takes longer than the lease, or if the shard is
+// lost. One member still suffices for topics, member
 // maps, and maps that no majority of the voters opens; after the shard's context
 // was canceled in a handoff; and while so many voters have called Close that the
 // rest is no majority, as when the whole cluster stops. But with Options.Dir, every
@@ -54,7 +53,8 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // majority of its voters has closed or failed: these could restart without it.
 //
 // On a healthy network, Sync takes one round trip to the quickest member, or
-// majority, and one write to the disk, whatever the size of the maps. It takes
+// majority, and one write to the disk, whatever the size of the maps. Concurrent
+// calls share both. It takes
 // three round trips for more than 128 KiB of changes in a map, and once after a
 // failover. Before Start has returned, it also waits for Start.
 //
@@ -65,46 +65,27 @@ func (n *Node) Sync(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode
 	}
-	err := cmp.Or(n.replicate(ctx), n.checkVotersStay())
+	if lease, ok := n.serving.group.LeaseOf(ctx); ok {
+		return n.syncWithVoters(ctx, lease)
+	}
+	return n.finishSync(ctx, n.replicateToAny(ctx), n.syncDisk)
+}
+
+// finishSync follows the replication, whose result is replicated. It calls store to
+// wait for the disk, unless Sync was interrupted.
+func (n *Node) finishSync(ctx context.Context, replicated error, store func(context.Context) error) error {
+	err := cmp.Or(replicated, n.checkVotersStay())
 	if err != nil && !errors.Is(err, ErrNotConfirmed) {
 		return err
 	}
-	notStored := n.syncDisk(ctx) // last, because drafts have their final form only now
+	notStored := store(ctx) // last, because drafts have their final form only now
 	if err != nil && notStored != nil {
 		return fmt.Errorf("%w; %w", err, notStored)
 	}
 	return cmp.Or(err, notStored)
 }
 
-// checkVotersStay returns an error if shards with a quorum still run on a node with a
-// data directory, although a majority of their voters could restart without its writes.
-func (n *Node) checkVotersStay() error {
-	if n.opts.Dir == "" {
-		return nil
-	}
-	stays := func(voter string) bool {
-		n.mu.RLock()
-		defer n.mu.RUnlock()
-		a, isPresent := n.store.Peer(voter)
-		return voter == n.conf.Name || isPresent && !a.Closing
-	}
-	for name, voters := range n.serving.group.RunningWithVoters {
-		if succession.AreOutvoted(voters, stays) {
-			return fmt.Errorf("%w: most of the voters %q of the shards %q have closed or failed", ErrNotConfirmed, voters, name)
-		}
-	}
-	return nil
-}
-
-// replicate waits until other members have the changes so far.
-func (n *Node) replicate(ctx context.Context) error {
-	if lease, ok := n.serving.group.LeaseOf(ctx); ok {
-		return n.replicateToVoters(ctx, lease)
-	}
-	return n.replicateToAny(ctx)
-}
-
-// replicateToAny is replicate without a quorum.
+// replicateToAny waits until another member has the changes so far.
 func (n *Node) replicateToAny(ctx context.Context) error {
 	if err := n.awaitStart(ctx); err != nil {
 		return err
@@ -131,60 +112,6 @@ func (n *Node) awaitAnyOrMover(ctx context.Context, ticket *replica.Ticket) erro
 	again := n.confirm()
 	defer n.release(again)
 	return n.awaitAny(ctx, again)
-}
-
-// replicateToVoters is replicate for a shard with a quorum. Receipts count only
-// while the lease lasts: after that, the next owner may have fetched the maps.
-func (n *Node) replicateToVoters(ctx context.Context, lease runner.Lease) (err error) {
-	defer func() {
-		if lost := lease.Err(); lost != nil {
-			err = lostShardError(ctx, lost)
-		}
-	}()
-	if err := cmp.Or(lease.Err(), n.awaitStart(ctx)); err != nil {
-		return err
-	}
-	var byVoters, rest *replica.Ticket
-	n.updateStore(func(store *replica.Member, t replica.Time) { byVoters, rest = store.ConfirmBy(t, lease.Voters) })
-	defer n.release(byVoters)
-	defer n.release(rest)
-	switch confirmed, err := n.awaitVoters(ctx, byVoters, lease); {
-	case err != nil:
-		return err
-	case !confirmed:
-		return n.replicateToAny(ctx)
-	}
-	return n.awaitAnyOrMover(ctx, rest)
-}
-
-// lostShardError returns the error of a Sync whose shard is lost. That usually
-// cancels ctx, which callers may check for.
-func lostShardError(ctx context.Context, lost error) error {
-	if ctx.Err() != nil {
-		lost = fmt.Errorf("%w: %w", lost, ctx.Err())
-	}
-	return fmt.Errorf("%w: %w", ErrNotConfirmed, lost)
-}
-
-// awaitVoters waits up to one lease for a majority. It returns false without an
-// error if none is required after all: the voters close, or turn out not to open
-// a map.
-func (n *Node) awaitVoters(ctx context.Context, ticket *replica.Ticket, lease runner.Lease) (confirmed bool, err error) {
-	limited, cancel := context.WithTimeout(ctx, lease.Duration)
-	defer cancel()
-	waitsFor := ""
-	err = n.await(limited, n.stopping, func() bool {
-		if space := ticket.Waiting(); space != nil {
-			waitsFor = space.Name
-			return false
-		}
-		confirmed = ticket.IsConfirmed()
-		return true
-	})
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		err = fmt.Errorf("%w of %q: no majority of the voters %q has stored them within %v", ErrNotConfirmed, waitsFor, lease.Voters, lease.Duration)
-	}
-	return confirmed, err
 }
 
 // awaitAny waits until a member has confirmed the changes of a ticket, or until

@@ -17,6 +17,9 @@ type Time struct {
 	Now time.Duration
 	// Wall is the system clock, in microseconds since 1970. It may be wrong.
 	Wall uint64
+	// Fenced, unless 0, replaces Wall in the version of a change. It comes from a
+	// clock on which the owners of shards agree.
+	Fenced uint64
 }
 
 // Options are the settings of a Store.
@@ -36,6 +39,7 @@ type Store struct {
 
 	now            time.Duration // Time.Now of the latest Advance
 	wall           uint64        // Time.Wall of the latest Advance
+	stamp          uint64        // Time.stamp of the latest Advance
 	isAnyoneAbsent bool          // of the latest Advance
 	memory         memory
 	ends           deadlines // of the lifetimes of all entries that have not expired
@@ -50,7 +54,7 @@ type Store struct {
 // isAnyoneAbsent is true if a member may return with values that this one has
 // never seen. Keys are then remembered for longer than their own entries demand.
 func (s *Store) Advance(t Time, isAnyoneAbsent bool) {
-	s.now, s.wall = t.Now, t.Wall
+	s.now, s.wall, s.stamp = t.Now, t.Wall, t.stamp()
 	s.isAnyoneAbsent = isAnyoneAbsent
 	s.expire()
 	s.evictStep()

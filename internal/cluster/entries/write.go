@@ -49,6 +49,24 @@ func (s *Store) Delete(m *Map, key string) error {
 	return s.write(m, key, e, s.MaxBytes+s.MaxBytes/2)
 }
 
+// maxFencedAhead is how far Time.Fenced may be ahead of the wall clock. It leaves the
+// receivers' clocks a quarter of MaxAhead to be behind.
+const maxFencedAhead = MaxAhead / 4 * 3
+
+// stamp returns the time in the version of a change. A program can raise epochs so far
+// that no member would accept them as versions.
+func (t Time) stamp() uint64 {
+	if t.Fenced == 0 || t.Fenced > t.Wall+maxFencedAhead {
+		return t.Wall
+	}
+	return t.Fenced
+}
+
+// NextVersion returns the version of an ordinary change that writer makes at some time.
+func (m *Map) NextVersion(t Time, writer, key string) uint64 {
+	return OrdinaryVersion(t.stamp(), writer, m.visible(key))
+}
+
 // write gives a change of the application its key and version, and stores it unless
 // the memory of all entries would exceed limit.
 func (s *Store) write(m *Map, key string, e *Entry, limit int) error {
@@ -67,7 +85,7 @@ func (s *Store) write(m *Map, key string, e *Entry, limit int) error {
 	if m.Writes == WriteWeak && !e.Deleted && (seen == nil || seen.IsWeak()) {
 		e.Version = weakVersion(s.wall, seen)
 	} else {
-		e.Version = OrdinaryVersion(s.wall, s.Self, seen)
+		e.Version = OrdinaryVersion(s.stamp, s.Self, seen)
 	}
 	delete(m.ignored, e.Key)
 	if m.Writes == WriteDrafts {

@@ -53,6 +53,18 @@ func (t *Tracker) ConfirmBy(now time.Duration, voters []string) (byVoters, rest 
 	return byVoters, rest
 }
 
+// ConfirmMapBy returns a ticket for the unconfirmed changes of one map, which only a
+// majority of the voters can confirm. The caller must Release it.
+func (t *Tracker) ConfirmMapBy(now time.Duration, sp *Space, voters []string) *Ticket {
+	ticket, q := new(Ticket), t.quorumOf(voters)
+	for _, g := range sp.own {
+		if g.quorum == q && g.confirmed < g.latest {
+			t.pursue(now, ticket, g)
+		}
+	}
+	return ticket
+}
+
 // Deliver returns a ticket for all entries, whoever has written them, of some
 // maps. Only the receiver can confirm them. The caller must Release the ticket.
 func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ticket {

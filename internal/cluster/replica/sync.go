@@ -33,6 +33,14 @@ func (m *Member) ConfirmBy(t Time, voters []string) (byVoters, rest *Ticket) {
 	return m.handovers.ConfirmBy(m.now, voters)
 }
 
+// ConfirmMapBy is like ConfirmBy for one map, but no other member can stand in for the
+// voters.
+func (m *Member) ConfirmMapBy(t Time, sp *Space, voters []string) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	return m.handovers.ConfirmMapBy(m.now, sp.handover, voters)
+}
+
 // AdoptMaps is called when this member continues the work of one that has failed,
 // and so may have the last copy of its changes. Whoever confirms the next change
 // of a map gets these, too.
@@ -205,6 +213,9 @@ func (m *Member) admitHandover(msg *format.Message) bool {
 	m.wasAsked = true
 	return true
 }
+
+// HasDrafts reports whether any change waits for the data of other members.
+func (m *Member) HasDrafts() bool { return slices.ContainsFunc(m.missing.spaces, (*Space).HasDrafts) }
 
 // MayHaveConfirmed returns false if no member relies on this one for a change.
 func (m *Member) MayHaveConfirmed() bool {

@@ -81,6 +81,7 @@ func (r *run) isWilling() bool { return r != nil && r.ctx.Err() == nil }
 // returns.
 type job struct {
 	run      *run
+	epoch    uint64
 	ctx      context.Context // of the shard
 	cancel   context.CancelCauseFunc
 	unfollow func() bool   // separates it from the context of Run
@@ -113,7 +114,7 @@ type jobs struct {
 func (js *jobs) start(r *run, start shards.Start) {
 	js.mu.Lock()
 	defer js.mu.Unlock()
-	j := &job{run: r}
+	j := &job{run: r, epoch: start.Epoch}
 	// The end of Run is a planned move, so it must not end the context at once.
 	j.ctx, j.cancel = context.WithCancelCause(context.WithValue(context.WithoutCancel(j.run.ctx), jobKey{}, j))
 	j.gate = js.admission.newGate(j.ctx, start.Shard, start.Epoch)

@@ -27,6 +27,7 @@ type Shards struct {
 	router    *router
 	fetcher   *fetcher
 	table     atomic.Pointer[ownerTable] // nil while there are no owners
+	fence     atomic.Pointer[shards.Fence]
 
 	mu          sync.Mutex // guards the fields below; taken before the locks of the parts and the host
 	now         func() shards.Time
@@ -39,6 +40,7 @@ type Shards struct {
 	run         *run          // nil unless Run is in progress
 	fetch       *fetch        // the latest one, or nil
 	cancelFetch func()        // stops waiting for fetch
+	fencedAt    time.Time     // when the machine has last found shards to be overdue
 
 	departure departure
 	sightings sightings
@@ -56,6 +58,7 @@ func (g *Group) newShards(opts shards.Options, grace time.Duration, now func() s
 		now: now, machine: shards.New(now(), opts), cancelFetch: func() {}, sightings: make(sightings),
 		monitor: monitor{name: opts.Name, board: g.opts.Problems, log: g.opts.Log},
 	}
+	s.fence.Store(&shards.NoFence)
 	s.admission = newAdmission(move)
 	s.jobs = &jobs{name: opts.Name, grace: grace, admission: s.admission, log: g.opts.Log, ended: s.ended, running: make(map[int]*job)}
 	s.router = newRouter(opts, g.roster, g.host, s, s.admission)

@@ -181,6 +181,7 @@ func (s *Shards) updateView(t shards.Time) {
 
 // apply carries out an output of the machine. s.mu is held.
 func (s *Shards) apply(out *shards.Output) {
+	s.publishFenceLocked()
 	end := func(e shards.End) {
 		s.departure.noteEnd(e, s.opts.Self, s.machine.Assignment())
 		s.jobs.end(e)

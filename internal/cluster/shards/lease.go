@@ -120,10 +120,11 @@ func (h holders) forget(now time.Duration) {
 	maps.DeleteFunc(h, func(_ process, until time.Duration) bool { return until <= now })
 }
 
-// needsVoters reports whether this member asks the voters for confirmations.
+// needsVoters reports whether this member asks the voters for confirmations. One
+// that closes does so until its functions have stored their state.
 func (m *Machine) needsVoters() bool {
 	self := m.members.find(m.opts.Self)
-	return m.lease.hasVoters() && !m.closed && self != nil && (self.Willing || !m.runs.Empty())
+	return m.lease.hasVoters() && self != nil && (self.Willing && !m.closed || !m.runs.Empty())
 }
 
 // requestLease asks the voters to remember this member. The new key makes the
@@ -151,9 +152,10 @@ func (m *Machine) renewLease() {
 	if l.state != leaseUnused {
 		renew.Span = l.memory()
 	}
+	m.fence.noteRenew(m.now, m.clock)
 	for _, voter := range l.voters {
 		if voter == m.opts.Self {
-			l.confirm(voter, m.now) // its own views always have it, so it need not remember
+			m.confirm(voter, m.now) // its own views always have it, so it need not remember
 		} else if m.members.find(voter) != nil {
 			renew.AlsoByStream = l.ends[voter]-m.now < l.duration/2 // two renewals are unanswered
 			m.send(voter, renew)
@@ -174,8 +176,14 @@ func (m *Machine) receiveRenew(msg *Message) {
 // an earlier process, is no valid time.
 func (m *Machine) receiveConfirm(msg *Message) {
 	if sent := msg.Ref - m.lease.key; sent <= uint64(m.now) {
-		m.lease.confirm(msg.From, time.Duration(sent))
+		m.confirm(msg.From, time.Duration(sent))
 	}
+}
+
+// confirm records that a voter has confirmed the Renew that was sent at a time.
+func (m *Machine) confirm(voter string, sent time.Duration) {
+	m.lease.confirm(voter, sent)
+	m.fence.noteConfirmed(m.lease.until - m.lease.duration)
 }
 
 // releaseLease lets the voters forget this process, so that the next round need
