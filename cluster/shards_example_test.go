@@ -27,6 +27,7 @@ func newWorker(network *memberlisttest.Network, name string, tags map[string]str
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = name, network.Transport(name), io.Discard
 	conf.ProbeInterval, conf.ProbeTimeout = 200*time.Millisecond, 100*time.Millisecond // the first shards wait for 5 intervals
+	conf.MayStartEmpty = true                                                          // no cluster is running yet, so "a" need not look for one
 	return cluster.New(conf, cluster.Options{Seeds: discover.Static(network.Addr("a")), Tags: tags})
 }
 

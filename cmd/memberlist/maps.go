@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/cluster/kv"
 )
 
 // maxEcho is the length of the longest value that put prints to a terminal. With
@@ -132,10 +133,15 @@ func (r *request) visit(ctx context.Context) (*cluster.Node, error) {
 // openMap opens and downloads a map.
 func (r *request) openMap(ctx context.Context, node *cluster.Node, name string) (*cluster.Map[string], error) {
 	m := cluster.OpenMap[string](node, name)
-	return m, r.download(ctx, node, name, func(ctx context.Context) error {
+	return m, r.download(ctx, node, name, waitFor(m))
+}
+
+// waitFor returns the method Wait of a map, in the form of a member map's.
+func waitFor(m *cluster.Map[string]) func(context.Context) error {
+	return func(ctx context.Context) error {
 		_, err := m.Wait(ctx)
 		return err
-	})
+	}
 }
 
 // download calls the method Wait of a map or member map, with a timeout. Wait
@@ -152,13 +158,13 @@ func (r *request) download(ctx context.Context, node *cluster.Node, name string,
 	if err != nil || len(replicasOf(node)) >= members {
 		return err
 	}
-	if c := r.readCatalog(ctx, node); c.missing == nil && !c.has(kindMap, name) && !c.has(kindMemberMap, name) {
+	if c := r.readCatalog(ctx, node); c.missing == nil && !c.has(kindMap, name) && !c.has(kindMemberMap, name) && !c.has(kindKV, name) {
 		return fmt.Errorf("a member was lost during the download, and no other has %q", name)
 	}
 	return nil
 }
 
-// readMap returns the entries of a map or member map, sorted by key.
+// readMap returns the entries of a map, KV or member map, sorted by key.
 func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) ([]cluster.EntryInfo, error) {
 	if _, err := r.openMap(ctx, node, name); err != nil {
 		return nil, err
@@ -167,6 +173,9 @@ func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) 
 		return entries, nil
 	}
 	switch c := r.readCatalog(ctx, node); {
+	case c.has(kindKV, name): // an emptied map of that name must not hide it
+		err := r.download(ctx, node, name, waitFor(cluster.OpenMap[string](node, kv.MapName(name))))
+		return entriesOf(node, kindKV), err
 	case c.has(kindMap, name):
 		return entriesOf(node, kindMap), nil
 	case c.has(kindMemberMap, name):
@@ -189,7 +198,12 @@ func (r *request) write(ctx context.Context, name string, change func(*cluster.N
 	}
 	var notFound error
 	if m.Len() == 0 {
-		if c := r.readCatalog(ctx, node); !c.has(kindMap, name) {
+		switch c := r.readCatalog(ctx, node); {
+		case c.has(kindMap, name):
+		case c.has(kindKV, name):
+			return withHint(fmt.Errorf("%q is a KV, whose keys only their owners may change", name),
+				"Nothing was written. Change the key through your program.")
+		default:
 			notFound = c.notFound(name)
 			if c.missing == nil { // otherwise only a confirmation can tell
 				return notFound

@@ -11,6 +11,8 @@ type Map struct {
 	Reserve int
 	// Writes says what becomes of the changes that the application makes.
 	Writes WriteMode
+	// HasOwners means that each key has one writer at a time, so no change is weak.
+	HasOwners bool
 
 	table     table               // the latest known entry of each key
 	drafts    map[string]*draft   // by key; each hides the entry in the table

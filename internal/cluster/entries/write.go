@@ -82,7 +82,7 @@ func (s *Store) write(m *Map, key string, e *Entry, limit int) error {
 	e.Writer, e.Written = s.Self, s.now
 	// A weak deletion would remove nothing that others have written, and a weak
 	// value could not replace an ordinary entry.
-	if m.Writes == WriteWeak && !e.Deleted && (seen == nil || seen.IsWeak()) {
+	if m.Writes == WriteWeak && !m.HasOwners && !e.Deleted && (seen == nil || seen.IsWeak()) {
 		e.Version = weakVersion(s.wall, seen)
 	} else {
 		e.Version = OrdinaryVersion(s.stamp, s.Self, seen)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -48,39 +47,31 @@ func (s *storing) newNode(name string, opts cluster.Options) *cluster.Node {
 	return node
 }
 
-func (s *storing) start(name string, opts cluster.Options) *member {
-	node := s.newNode(name, opts)
-	shards, counts := cluster.OpenShards(node, "counters", 4, cluster.WithSplitBrain()), cluster.OpenMap[int](node, "counts")
-	check(s.t, node.Start(s.t.Context()))
-	go shards.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) { count(ctx, shard, node, counts) })
-	return &member{name, node, shards}
+// counting is a member with counters.
+type counting struct {
+	node   *cluster.Node
+	counts *cluster.Counters
 }
 
-func TestCountKeepsWhatItCannotDecode(t *testing.T) {
-	withStoring(t, func(t *testing.T, s *storing) {
-		a, canary := s.start("a", cluster.Options{}), s.newNode("b", cluster.Options{})
-		counts := cluster.OpenMap[[]int](canary, "counts")
-		check(t, canary.Start(t.Context()), counts.Put("key", []int{22}), canary.Sync(t.Context()))
-		_, err := add.Call(t.Context(), a.shards, "key", 1)
-		time.Sleep(time.Second)
-		if _, kept := counts.Get("key"); !kept || !strings.Contains(fmt.Sprint(err), "cannot be decoded") {
-			t.Errorf("the value is kept: %v; error: %v", kept, err)
-		}
-	})
+func (s *storing) start(name string, opts cluster.Options) counting {
+	node := s.newNode(name, opts)
+	counts := cluster.OpenCounters(node, "counts", cluster.KVOptions{AllowSplitBrain: true})
+	check(s.t, node.Start(s.t.Context()))
+	return counting{node, counts}
 }
 
 // Only c has the latest counts, and it starts last.
 func TestStaggeredStartWithMinMembers(t *testing.T) {
 	longtest.Require(t)
 	withStoring(t, func(t *testing.T, s *storing) {
-		addToAll := func(m *member, want int) {
+		addToAll := func(m counting, want int) {
 			for key := range 16 {
-				if total, err := add.Call(t.Context(), m.shards, fmt.Sprint(key), 1); total != want || err != nil {
-					t.Errorf("key %d: got %d, %v, want %d", key, total, err, want)
+				if total, err := m.counts.Add(t.Context(), fmt.Sprint(key), 1, 0); total.Value != int64(want) || err != nil {
+					t.Errorf("key %d: got %d, %v, want %d", key, total.Value, err, want)
 				}
 			}
 		}
-		for i, m := range []*member{s.start("a", cluster.Options{}), s.start("b", cluster.Options{}), s.start("c", cluster.Options{})} {
+		for i, m := range []counting{s.start("a", cluster.Options{}), s.start("b", cluster.Options{}), s.start("c", cluster.Options{})} {
 			addToAll(m, i+1)
 			check(t, m.node.Close())
 		}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -116,54 +115,6 @@ func (s *service) crash(name string) {
 	s.network.Crash(name)
 	s.get(name).node.Memberlist().Shutdown()
 	s.get(name).node.Close()
-}
-
-// repeat calls f for each of n clients again and again, until stop is called.
-func repeat(n int, f func(client int)) (stop func()) {
-	var stopped atomic.Bool
-	var clients sync.WaitGroup
-	for client := range n {
-		clients.Go(func() {
-			for !stopped.Load() {
-				f(client)
-			}
-		})
-	}
-	return func() {
-		stopped.Store(true)
-		clients.Wait()
-	}
-}
-
-func TestCountLosesNothingInCrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := startService(t, 8, func(m *member) func(context.Context, cluster.Shard) {
-			counts := cluster.OpenMap[int](m.node, "counts")
-			return func(ctx context.Context, shard cluster.Shard) { count(ctx, shard, m.node, counts) }
-		})
-		for _, name := range []string{"b", "c"} {
-			var acked [8]int
-			stop := repeat(len(acked), func(key int) {
-				total, err := add.Call(t.Context(), s.get("a").shards, fmt.Sprint(name, key), 1)
-				if err == nil && total <= acked[key] {
-					t.Errorf("key %d: the count after %d is %d", key, acked[key], total)
-				}
-				if err == nil {
-					acked[key] = total
-				}
-				time.Sleep(10 * time.Millisecond)
-			})
-			time.Sleep(time.Second)
-			s.crash(name)
-			time.Sleep(time.Second)
-			stop()
-			if slices.Min(acked[:]) < 20 {
-				t.Errorf("too few requests have succeeded: %v", acked)
-			}
-			s.start(name)
-			time.Sleep(15 * time.Second)
-		}
-	})
 }
 
 // roundTripper is an http.RoundTripper without a network.

@@ -1,0 +1,121 @@
+package cluster
+
+// This file sends the requests of a KV, and decides which errors are uncertain.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/kv"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/util/text"
+)
+
+// kvQuery carries a kv.Request, and a kv.Response.
+var kvQuery = ShardQuery[[]byte, []byte]{Name: "kv"}
+
+// maxKVValue is the length of the longest encoded value. It leaves room for the
+// key, the names and the headers in a request of 1 MiB.
+const maxKVValue = 1_000_000
+
+// call runs a request on the key's owner, and returns the key's state afterwards.
+// With an error, that is zero unless the owner has refused because of the state.
+func (s *kvStore) call(ctx context.Context, key string, req kv.Request) (kv.State, error) {
+	if err := s.checkRequest(key, req); err != nil {
+		return kv.State{}, err
+	}
+	req.TTL = min(req.TTL, kv.MaxTTL)
+	ctx, cancel := withCallTimeout(ctx)
+	defer cancel()
+	isInDoubt := false
+	for retries := 0; ; retries++ {
+		a := s.try(ctx, key, req)
+		isInDoubt = isInDoubt || a.mayHaveChanged
+		if a.canRetry {
+			ended := s.backOff(ctx, retries)
+			if ended == nil {
+				continue
+			}
+			if !errors.Is(a.err, ended) {
+				a.err = fmt.Errorf("%w: %w", a.err, ended)
+			}
+		}
+		if a.err != nil && isInDoubt {
+			return kv.State{}, uncertain(a.err)
+		}
+		return a.state, a.err
+	}
+}
+
+// checkRequest returns an error if a request cannot be sent.
+func (s *kvStore) checkRequest(key string, req kv.Request) error {
+	switch {
+	case s.err != nil:
+		return s.err
+	case len(key) > replica.MaxKey:
+		return fmt.Errorf("cluster: %w: the key has %d bytes, and the maximum is %d", memberlist.ErrMessageTooLarge, len(key), replica.MaxKey)
+	case len(req.Value) > maxKVValue:
+		return fmt.Errorf("cluster: %w: the encoded value has %d bytes, and the maximum is %d", memberlist.ErrMessageTooLarge, len(req.Value), maxKVValue)
+	}
+	return text.CheckDuration("cluster: ttl", req.TTL, text.MinTime)
+}
+
+// kvAttempt is the result of sending a request once.
+type kvAttempt struct {
+	state          kv.State
+	err            error
+	mayHaveChanged bool // despite err
+	canRetry       bool // another attempt may succeed, and cannot apply a change twice
+}
+
+// try sends a request once.
+func (s *kvStore) try(ctx context.Context, key string, req kv.Request) kvAttempt {
+	if err := s.shards.check(); err != nil {
+		return kvAttempt{err: err}
+	}
+	var resp kv.Response
+	answer, err := kvQuery.Call(ctx, s.shards, key, req.Encode())
+	if err == nil {
+		resp, err = kv.DecodeResponse(answer)
+	}
+	isIdempotent := req.Op == kv.Get || req.Op == kv.Touch
+	switch {
+	case promisesNoRun(err):
+		return kvAttempt{err: err}
+	case err != nil:
+		isLost := errors.Is(err, ErrMemberGone) || errors.Is(err, ErrNoResponse)
+		return kvAttempt{err: err, mayHaveChanged: req.Op != kv.Get, canRetry: isLost && isIdempotent}
+	case resp.Status == kv.Uncertain:
+		return kvAttempt{err: s.ownerError(resp), mayHaveChanged: true, canRetry: isIdempotent}
+	case resp.Status == kv.Unavailable, resp.Status == kv.Refused:
+		return kvAttempt{err: s.ownerError(resp), canRetry: resp.Status == kv.Unavailable}
+	}
+	return kvAttempt{state: resp.State, err: kvErrors[resp.Status]}
+}
+
+// kvErrors has the errors of the outcomes that need no text.
+var kvErrors = map[kv.Status]error{
+	kv.NotFound: ErrNotFound, kv.Conflict: ErrConflict, kv.AtLimit: ErrLimit, kv.NoCounter: ErrUndecodable, kv.Full: ErrFull,
+}
+
+// ownerError returns the error of a response that has a reason.
+func (s *kvStore) ownerError(resp kv.Response) error {
+	return fmt.Errorf("cluster: KV %q: %w", s.name, &memberlist.RemoteError{Text: resp.Value})
+}
+
+// uncertain returns an ErrUncertain with its reason.
+func uncertain(reason error) error { return fmt.Errorf("%w: %w", ErrUncertain, reason) }
+
+// backOff waits for a random time before a retry, and returns an error if ctx is done
+// first. The limit doubles with each earlier retry: from 1 to 128 ms in a LAN.
+func (s *kvStore) backOff(ctx context.Context, retries int) error {
+	limit := s.node.probeInterval() / 1000 << min(retries, 7)
+	select {
+	case <-time.After(time.Duration(s.node.rand.Int64N(int64(limit)))):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,188 @@
+package cluster
+
+// This file opens a KV: its shards, and the map that stores it.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/memberlist/memberlist/internal/cluster/kv"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+)
+
+// KVOptions are the settings of a [KV]. Give all members the same ones, except for
+// Client.
+//
+// A node with Options.Seeds must set Voters or AllowSplitBrain. Any other node may
+// leave them empty. Its calls then fail while another member runs the same KV.
+type KVOptions struct {
+	// Voters are the names of three or five members that open the KV. Calls need a
+	// majority of them. Their names must be stable; other members may have any
+	// names. See [WithQuorum].
+	Voters []string
+
+	// Lease is how long a member that is cut off keeps its keys. A failover takes
+	// two leases. 0 means Config.ProbeInterval, which is also the minimum. It needs
+	// Voters.
+	Lease time.Duration
+
+	// AllowSplitBrain does without voters, and without linearizability under faults.
+	// Both sides of a partition then accept changes, and those of one side are lost
+	// without an error. See [WithSplitBrain].
+	AllowSplitBrain bool
+
+	// Client makes this member store no data and own no keys. A voter cannot be a
+	// client. A node with Options.Visitor is always one.
+	Client bool
+}
+
+// OpenKV opens the KV with this name, which has 1 to 60 bytes of UTF-8. A KV and a
+// [Map] with the same name are unrelated. Opening it again with the same type and
+// options returns the same data.
+//
+// Call OpenKV before Start, which returns an error if an argument is invalid. The
+// KV's methods return that error as well. Each KV counts as one of the 32 names of
+// [OpenShards], and its data counts against Options.MaxBytes.
+func OpenKV[T any](n *Node, name string, o KVOptions) *KV[T] {
+	return &KV[T]{openKV(n, name, reflect.TypeFor[T](), o)}
+}
+
+// OpenCounters is like [OpenKV]. The same name opens the same data as a KV[int64].
+func OpenCounters(n *Node, name string, o KVOptions) *Counters {
+	return &Counters{*OpenKV[int64](n, name, o)}
+}
+
+// kvStore is the part of a KV that does not depend on its type.
+type kvStore struct {
+	err error // of OpenKV; the other fields are then unused
+
+	node   *Node
+	name   string
+	typ    reflect.Type
+	opts   KVOptions
+	shards *Shards
+	data   handle // unused on a client
+}
+
+// kvShards is the number of shards of each KV. It spreads the keys evenly over
+// about 30 members, and more would slow a failover down.
+const kvShards = 64
+
+// openKV implements OpenKV.
+func openKV(n *Node, name string, typ reflect.Type, o KVOptions) *kvStore {
+	if !n.isCreated() {
+		return &kvStore{err: errNoNode}
+	}
+	o.Client = o.Client || n.opts.Visitor
+	if len(o.Voters) > 0 {
+		o.Voters = WithQuorum(o.Voters, 0).voters // sorted, and a copy
+		o.Lease = cmp.Or(o.Lease, n.probeInterval())
+	}
+	s, err := n.registerKV(&kvStore{node: n, name: name, typ: typ, opts: o})
+	if err != nil {
+		err = fmt.Errorf("cluster: KV %.70q: %w", name, err)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.startErr = cmp.Or(n.startErr, err)
+		return &kvStore{err: err}
+	}
+	return s
+}
+
+// registerKV opens s, or returns the store that has its name already.
+func (n *Node) registerKV(s *kvStore) (*kvStore, error) {
+	n.kvs.opening.Lock()
+	defer n.kvs.opening.Unlock()
+	if known := n.kvs.byName[s.name]; known != nil {
+		return known, known.checkSame(s)
+	}
+	if err := s.check(); err != nil {
+		return nil, err
+	}
+	if err := s.open(); err != nil {
+		return nil, err
+	}
+	if n.kvs.byName == nil {
+		n.kvs.byName = make(map[string]*kvStore)
+	}
+	n.kvs.byName[s.name] = s
+	return s, nil
+}
+
+// checkSame returns an error if the KV is opened again with other arguments.
+func (s *kvStore) checkSame(other *kvStore) error {
+	switch a, b := s.opts, other.opts; {
+	case s.typ != other.typ:
+		return fmt.Errorf("%w: it was opened with type %v", ErrInvalidName, s.typ)
+	case !slices.Equal(a.Voters, b.Voters) || a.Lease != b.Lease || a.AllowSplitBrain != b.AllowSplitBrain || a.Client != b.Client:
+		return fmt.Errorf("%w: it was opened with other options", ErrInvalidName)
+	}
+	return nil
+}
+
+// check returns an error if the KV cannot be opened. OpenShards checks the voters'
+// names and the lease.
+func (s *kvStore) check() error {
+	n, o, maxName := s.node, s.opts, replica.MaxName-len(kv.MapName(""))
+	n.mu.RLock()
+	hasStarted := n.starting || n.started.Err() != nil
+	n.mu.RUnlock()
+	switch hasVoters := len(o.Voters) > 0; {
+	case s.name == "" || len(s.name) > maxName || !utf8.ValidString(s.name):
+		return fmt.Errorf("%w: a name has 1 to %d bytes of UTF-8", ErrInvalidName, maxName)
+	case hasStarted:
+		return errors.New("it must be opened before Start")
+	case hasVoters && o.AllowSplitBrain:
+		return errors.New("both Voters and AllowSplitBrain are set")
+	case !hasVoters && o.Lease != 0:
+		return errors.New("Lease is set, but Voters is empty")
+	case o.Client && slices.Contains(o.Voters, n.conf.Name):
+		return fmt.Errorf("the voter %q cannot be a client or a visitor", n.conf.Name)
+	case s.isForOneMember() && (n.opts.Seeds != nil || o.Client):
+		return errors.New("a node with seeds, or a client, must set KVOptions.Voters to three members with stable names, or else AllowSplitBrain")
+	}
+	return nil
+}
+
+// isForOneMember reports whether the options do not say what happens in a partition.
+func (s *kvStore) isForOneMember() bool { return len(s.opts.Voters) == 0 && !s.opts.AllowSplitBrain }
+
+// shardsName returns the name of the KV's shards, which operators see.
+func (s *kvStore) shardsName() string { return "kv/" + s.name }
+
+// open opens the shards and the map. The shards run from the end of Start until the
+// node drains.
+func (s *kvStore) open() error {
+	n, ownership := s.node, WithSplitBrain()
+	if len(s.opts.Voters) > 0 {
+		ownership = WithQuorum(s.opts.Voters, s.opts.Lease)
+	}
+	s.shards = OpenShards(n, s.shardsName(), kvShards, ownership)
+	if s.shards.err != nil || s.opts.Client {
+		return s.shards.err
+	}
+	s.data = open(n, replica.Map, kv.MapName(s.name), reflect.TypeFor[kv.State]())
+	if s.data.err != nil {
+		return s.data.err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s.data.space.HasOwners = true
+	context.AfterFunc(n.started, func() {
+		n.tasks.Go(func() { _ = s.shards.Run(context.Background(), s.own) }) // it fails only after Close
+	})
+	return nil
+}
+
+// kvRegistry has the KVs of a node.
+type kvRegistry struct {
+	opening sync.Mutex // taken before all other locks
+	byName  map[string]*kvStore
+}

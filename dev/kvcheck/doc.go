@@ -1,0 +1,13 @@
+// Package kvcheck checks that cluster.KV is linearizable. Its tests run whole
+// clusters in virtual time, inject faults, record all calls, and let Porcupine search
+// for an order that explains their results.
+//
+// A history has three voters, perhaps two more owners, and a client. Its seed chooses
+// the faults, the clocks' errors, and which members have a data directory. A seed does
+// not repeat the order of goroutines, so add -count=100 to repeat a failure.
+//
+//	go test -C dev/kvcheck -run 'TestHistories$' -histories 2000 -timeout 0 -v
+//
+// The tests in planted_test.go show that the check can fail. One of them rebuilds the
+// library with a safeguard removed, and runs only if MEMBERLIST_EXPLORE is set.
+package kvcheck

@@ -1,0 +1,130 @@
+package kvcheck
+
+// This file says what a KV does with one key, if calls do not overlap.
+
+import (
+	"math"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/memberlist/memberlist/cluster"
+)
+
+type operation string
+
+const (
+	get      operation = "Get"
+	touch    operation = "Touch"
+	put      operation = "Put"
+	create   operation = "Create"
+	swap     operation = "CompareAndSwap"
+	remove   operation = "Delete"
+	removeIf operation = "CompareAndDelete"
+	add      operation = "AddUpTo"
+)
+
+// never is the end of an uncertain call, and of a value without a TTL.
+const never = time.Duration(math.MaxInt64)
+
+// rounding is how much sooner a value may expire. Each owner that writes it again
+// rounds its TTL down to milliseconds.
+const rounding = 20 * time.Millisecond
+
+type input struct {
+	op           operation
+	key          int
+	from         string
+	value, limit int64
+	revision     uint64 // expected by swap and removeIf
+	ttl          time.Duration
+	at           time.Duration
+}
+
+type output struct {
+	err      error // nil, ErrNotFound, ErrConflict, ErrLimit or ErrUncertain
+	value    int64
+	revision uint64
+	at       time.Duration
+}
+
+// state is the state of a key. Values are positive, so 0 means none.
+type state struct {
+	value    int64
+	revision uint64        // the highest one so far
+	isUnseen bool          // an uncertain call has written the value, so its revision is higher
+	expires  time.Duration // not before this time
+	now      time.Duration // at least: the latest expiry
+}
+
+// model is not deterministic, because it does not know exactly when a value expires.
+// It checks that none expires early, and that none returns.
+var model = (&porcupine.NondeterministicModel{
+	Init: func() []any { return []any{state{}} },
+	Step: func(s, i, o any) (possible []any) {
+		old, in, out := s.(state), i.(input), o.(output)
+		for _, before := range old.until(out.at) {
+			if after, ok := before.step(in, out); ok {
+				possible = append(possible, after)
+			}
+		}
+		return possible
+	},
+}).ToModel()
+
+// until returns the states that a call can find if it ends at the given time.
+func (s state) until(end time.Duration) []state {
+	switch {
+	case end < s.now:
+		return nil
+	case s.value == 0 || s.expires == never || end < s.expires:
+		return []state{s}
+	}
+	return []state{s, {revision: s.revision, now: s.expires}}
+}
+
+// step returns the state after a call, and whether the call's result fits.
+func (s state) step(in input, out output) (state, bool) {
+	next, err := s.apply(in)
+	switch {
+	case out.err == cluster.ErrUncertain:
+		return next, true
+	case out.err != err:
+		return s, false
+	case in.op == remove || in.op == removeIf:
+		return next, true
+	case next.value == 0:
+		return next, out.value == 0 && out.revision == 0
+	case next.isUnseen && out.revision > next.revision:
+		next.revision, next.isUnseen = out.revision, false
+	}
+	return next, !next.isUnseen && out.value == next.value && out.revision == next.revision
+}
+
+// apply returns the state after a call, and the call's error.
+func (s state) apply(in input) (state, error) {
+	exists, expires := s.value != 0, never
+	if in.ttl > 0 {
+		expires = in.at + in.ttl - rounding
+	}
+	matches := !s.isUnseen && s.revision == in.revision
+	switch {
+	case in.op == add && s.value+in.value > in.limit:
+		return s, cluster.ErrLimit
+	case in.op == put, !exists && (in.op == create || in.op == add):
+		return state{in.value, s.revision, true, expires, s.now}, nil
+	case in.op == add:
+		s.value, s.isUnseen = s.value+in.value, true
+	case in.op == remove, in.op == removeIf && exists && matches:
+		return state{revision: s.revision, now: s.now}, nil
+	case !exists:
+		return s, cluster.ErrNotFound
+	case in.op == touch:
+		s.expires = max(s.expires, expires)
+	case in.op == swap && matches:
+		s.value, s.isUnseen = in.value, true
+	case in.op != get:
+		return s, cluster.ErrConflict
+	}
+	return s, nil
+}
