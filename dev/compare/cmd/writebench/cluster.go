@@ -4,40 +4,70 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 )
 
-// clusterStore is a map of package cluster, with the default settings.
+// clusterStore is a map, counters and a KV of package cluster, with the default settings.
 type clusterStore struct {
-	nodes  []*cluster.Node
-	values []*cluster.Map[[]byte]
+	nodes     []*cluster.Node
+	maps      []*cluster.Map[[]byte]
+	counters  []*cluster.Counters
+	values    []*cluster.KV[[]byte]
+	revisions []uint64 // of values, by key
 }
 
-func (s *clusterStore) start(ctx context.Context, keys int) error {
+// start starts the members. They keep the data in memory if dir is empty.
+func (s *clusterStore) start(ctx context.Context, keys int, dir string) error {
+	s.revisions = make([]uint64, keys)
+	voters := cluster.KVOptions{Voters: []string{"n0", "n1", "n2"}}
 	var seeds []string
-	for i := range members {
+	for _, name := range voters.Voters {
 		conf := memberlist.DefaultLANConfig()
-		conf.Name, conf.LogOutput = fmt.Sprint("n", i), io.Discard
+		conf.Name, conf.LogOutput = name, io.Discard
 		conf.BindAddr, conf.BindPort = "127.0.0.1", 0
-		node := cluster.New(conf, cluster.Options{Seeds: discover.Static(seeds...)})
+		opts := cluster.Options{Seeds: discover.Static(seeds...)}
+		if dir != "" {
+			opts.Dir = filepath.Join(dir, name)
+		}
+		node := cluster.New(conf, opts)
 		s.nodes = append(s.nodes, node)
-		s.values = append(s.values, cluster.OpenMap[[]byte](node, "values"))
+		s.maps = append(s.maps, cluster.OpenMap[[]byte](node, "values"))
+		s.counters = append(s.counters, cluster.OpenCounters(node, "counters", voters))
+		s.values = append(s.values, cluster.OpenKV[[]byte](node, "values", voters))
 		if err := node.Start(ctx); err != nil {
-			return err
+			return fmt.Errorf("start %s: %w", name, err)
 		}
 		seeds = append(seeds, node.Memberlist().LocalNode().Address())
 	}
-	return fill(ctx, s, keys)
+	return nil
 }
 
-func (s *clusterStore) write(ctx context.Context, member int, key string, value []byte) error {
-	if err := s.values[member].Put(key, value); err != nil {
+func (s *clusterStore) putAndSync(ctx context.Context, k key) error {
+	if err := s.maps[k.member()].Put(k.String(), randomValue()); err != nil {
 		return err
 	}
-	return s.nodes[member].Sync(ctx)
+	return s.nodes[k.member()].Sync(ctx)
+}
+
+func (s *clusterStore) add(ctx context.Context, k key) error {
+	_, err := s.counters[k.member()].Add(ctx, k.String(), 1, 0)
+	return err
+}
+
+// swap replaces the value that the previous call has written.
+func (s *clusterStore) swap(ctx context.Context, k key) (err error) {
+	var item cluster.Item[[]byte]
+	if values := s.values[k.member()]; s.revisions[k] == 0 {
+		item, err = values.Create(ctx, k.String(), randomValue(), 0)
+	} else {
+		item, err = values.CompareAndSwap(ctx, k.String(), s.revisions[k], randomValue())
+	}
+	s.revisions[k] = item.Revision
+	return err
 }
 
 func (s *clusterStore) close() {

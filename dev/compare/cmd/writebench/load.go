@@ -12,7 +12,20 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
 
-// load is callers that write random keys, each one write after the other.
+// key is the number of a key.
+type key int
+
+func (k key) String() string { return "customer-" + strconv.Itoa(int(k)) }
+
+// member returns the member through which the key is written. That is unrelated to
+// the key's owner in a KV, and to the leader of NATS.
+func (k key) member() int { return int(k) % members }
+
+// write changes a key, and returns when two members have the change.
+type write func(ctx context.Context, k key) error
+
+// load is callers that write random keys, each one write after the other. Each has
+// its own keys, so that a compare-and-swap needs no read.
 type load struct {
 	keys, callers int
 	duration      time.Duration
@@ -24,13 +37,13 @@ type result struct {
 	cpu  time.Duration // of all members, for one write
 }
 
-func (l load) measure(ctx context.Context, s store) (result, error) {
+func (l load) measure(ctx context.Context, w write) (result, error) {
 	latencies := make([][]time.Duration, l.callers)
 	begun, cpuBefore := time.Now(), cputime.Used()
 	err := inParallel(l.callers, func(caller int) error {
 		for len(latencies[caller]) == 0 || time.Since(begun) < l.duration {
 			sent := time.Now()
-			if err := writeKey(ctx, s, rand.IntN(l.keys)); err != nil {
+			if err := w(ctx, key(caller+l.callers*rand.IntN(l.keys/l.callers))); err != nil {
 				return err
 			}
 			latencies[caller] = append(latencies[caller], time.Since(sent))
@@ -47,11 +60,11 @@ func (l load) measure(ctx context.Context, s store) (result, error) {
 }
 
 // fill writes each key once.
-func fill(ctx context.Context, s store, keys int) error {
+func fill(ctx context.Context, w write, keys int) error {
 	const callers = 200
 	return inParallel(callers, func(caller int) error {
 		for k := caller; k < keys; k += callers {
-			if err := writeKey(ctx, s, k); err != nil {
+			if err := w(ctx, key(k)); err != nil {
 				return err
 			}
 		}
@@ -59,14 +72,13 @@ func fill(ctx context.Context, s store, keys int) error {
 	})
 }
 
-// writeKey writes a value that cannot be compressed. Each key has one writer, as
-// with shards.
-func writeKey(ctx context.Context, s store, k int) error {
+// randomValue returns 100 bytes that cannot be compressed.
+func randomValue() []byte {
 	value := make([]byte, 100)
 	for i := range value {
 		value[i] = byte(rand.Uint32())
 	}
-	return s.write(ctx, k%members, "customer-"+strconv.Itoa(k), value)
+	return value
 }
 
 // inParallel calls f n times at once, and returns one of the errors.

@@ -1,19 +1,26 @@
-// Command writebench measures Put and Sync of package cluster beside the
+// Command writebench measures the confirmed writes of package cluster beside the
 // key-value store of NATS, and prints a table.
 //
 // Each side has three members in this process, which talk over the loopback
-// interface and keep the data in memory. A write of 100 bytes returns when a
-// second member has it. NATS also puts all writes into one order, which package
+// interface. They keep the data in memory, unless -dir is set. A write returns when
+// two members have it. NATS also puts all writes into one order, which package
 // cluster does not. The sides take turns, and each row shows the median turn.
+//
+//	package cluster     NATS                         value
+//	Map.Put and Sync    Put                          100 bytes
+//	Counters.Add        Put, because it has no add   a number
+//	KV.CompareAndSwap   Update                       100 bytes
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"log"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/dev/numfmt"
@@ -21,63 +28,78 @@ import (
 
 const members = 3
 
-// store is a running cluster.
-type store interface {
-	// write returns when another member than the given one has the value.
-	write(ctx context.Context, member int, key string, value []byte) error
-}
-
 // plan says what is measured.
 type plan struct {
-	keys, callers []int // each pair is a row
-	turns         int
-	duration      time.Duration // of a turn
+	keys     int
+	callers  []int // each has a row for each operation
+	turns    int
+	duration time.Duration // of a turn
+	dir      string        // for the data; "": in memory
 }
 
 func main() {
-	p := plan{keys: []int{1000, 100_000}, callers: []int{1, 64}}
+	p := plan{callers: []int{1, 64}}
+	flag.IntVar(&p.keys, "keys", 10_000, "number of keys")
 	flag.IntVar(&p.turns, "turns", 3, "turns of each side in a row")
 	flag.DurationVar(&p.duration, "for", 2*time.Second, "duration of a turn")
+	flag.StringVar(&p.dir, "dir", "", "store the data in a temporary directory below this one, and flush each write")
 	flag.Parse()
 	log.SetFlags(0)
-	if p.turns < 1 || p.duration <= 0 || flag.NArg() > 0 {
-		log.Fatal("writebench: -turns and -for must be positive, and there are no arguments")
+	if p.turns < 1 || p.duration <= 0 || p.keys < slices.Max(p.callers) || flag.NArg() > 0 {
+		log.Fatal("writebench: -turns and -for must be positive, -keys at least 64, and there are no arguments")
 	}
 	if err := p.run(context.Background(), os.Stdout); err != nil {
 		log.Fatal("writebench: ", err)
 	}
 }
 
+// operation is what a row compares.
+type operation struct {
+	name       string
+	ours, nats write
+}
+
 // run prints the table.
-func (p plan) run(ctx context.Context, out io.Writer) error {
-	fmt.Fprintln(out, "| keys | callers | writes/s, maps | writes/s, NATS | ratio | "+
-		"p99 latency, maps | p99 latency, NATS | CPU per write, maps | CPU per write, NATS |")
-	fmt.Fprintln(out, "|--:|--:|--:|--:|--:|--:|--:|--:|--:|")
-	for _, keys := range p.keys {
-		if err := p.runWithKeys(ctx, out, keys); err != nil {
+func (p plan) run(ctx context.Context, out io.Writer) (err error) {
+	if p.dir != "" {
+		if p.dir, err = os.MkdirTemp(p.dir, "writebench"); err != nil {
 			return err
+		}
+		defer os.RemoveAll(p.dir)
+	}
+	ours, nats := new(clusterStore), new(natsStore)
+	defer ours.close()
+	defer nats.close()
+	if err := ours.start(ctx, p.keys, p.dir); err != nil {
+		return err
+	}
+	if err := nats.start(ctx, p.keys, p.dir); err != nil {
+		return fmt.Errorf("start NATS: %w", err)
+	}
+	fmt.Fprintln(out, "| operation | callers | writes/s | writes/s, NATS | ratio | "+
+		"p99 latency | p99 latency, NATS | CPU per write | CPU per write, NATS |")
+	fmt.Fprintln(out, "|---|--:|--:|--:|--:|--:|--:|--:|--:|")
+	for _, op := range []operation{
+		{"`Put` and `Sync`", ours.putAndSync, nats.put}, {"`Add`", ours.add, nats.putNumber}, {"`CompareAndSwap`", ours.swap, nats.swap},
+	} {
+		if err := p.compare(ctx, out, op); err != nil {
+			return fmt.Errorf("%s: %w", op.name, err)
 		}
 	}
 	return nil
 }
 
-// runWithKeys prints the rows for one size of the map.
-func (p plan) runWithKeys(ctx context.Context, out io.Writer, keys int) error {
-	ours, nats := new(clusterStore), new(natsStore)
-	defer ours.close()
-	defer nats.close()
-	if err := ours.start(ctx, keys); err != nil {
+// compare prints the rows of one operation.
+func (p plan) compare(ctx context.Context, out io.Writer, op operation) error {
+	if err := errors.Join(fill(ctx, op.ours, p.keys), fill(ctx, op.nats, p.keys)); err != nil {
 		return err
 	}
-	if err := nats.start(ctx, keys); err != nil {
-		return fmt.Errorf("start NATS: %w", err)
-	}
 	for _, callers := range p.callers {
-		r, err := p.takeTurns(ctx, load{keys, callers, p.duration}, ours, nats)
+		r, err := p.takeTurns(ctx, load{p.keys, callers, p.duration}, op.ours, op.nats)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "| %s | %d | %s | %s | %s | %s ms | %s ms | %s µs | %s µs |\n", numfmt.Count(keys), callers,
+		fmt.Fprintf(out, "| %s | %d | %s | %s | %s | %s ms | %s ms | %s µs | %s µs |\n", op.name, callers,
 			numfmt.Rounded(r[0].rate), numfmt.Rounded(r[1].rate), numfmt.Rounded(r[0].rate/r[1].rate),
 			numfmt.Rounded(1e3*r[0].p99.Seconds()), numfmt.Rounded(1e3*r[1].p99.Seconds()),
 			numfmt.Rounded(1e6*r[0].cpu.Seconds()), numfmt.Rounded(1e6*r[1].cpu.Seconds()))
@@ -85,13 +107,13 @@ func (p plan) runWithKeys(ctx context.Context, out io.Writer, keys int) error {
 	return nil
 }
 
-// takeTurns returns the median result of each store.
-func (p plan) takeTurns(ctx context.Context, l load, stores ...store) (medians []result, err error) {
-	results := make([][]result, len(stores))
+// takeTurns returns the median result of each side.
+func (p plan) takeTurns(ctx context.Context, l load, sides ...write) (medians []result, err error) {
+	results := make([][]result, len(sides))
 	for range p.turns {
-		for i, s := range stores {
+		for i, w := range sides {
 			time.Sleep(p.duration / 2) // the previous side finishes its replication
-			r, err := l.measure(ctx, s)
+			r, err := l.measure(ctx, w)
 			if err != nil {
 				return nil, err
 			}

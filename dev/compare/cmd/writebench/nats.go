@@ -18,17 +18,25 @@ import (
 // startTimeout is ample for the servers to elect their leaders.
 const startTimeout = time.Minute
 
-// natsStore is a bucket with three replicas in memory. Each embedded server has
-// one client, which reaches it without a socket.
+// natsStore is a bucket with three replicas. Each embedded server has one client,
+// which reaches it without a socket.
 type natsStore struct {
-	dir     string // for the servers' metadata
-	servers []*server.Server
-	clients []*nats.Conn
-	buckets []jetstream.KeyValue
+	dir       string // for the servers' metadata, and perhaps the data
+	storage   jetstream.StorageType
+	revisions []uint64 // by key
+	servers   []*server.Server
+	clients   []*nats.Conn
+	buckets   []jetstream.KeyValue
 }
 
-func (s *natsStore) start(ctx context.Context, keys int) (err error) {
-	if s.dir, err = os.MkdirTemp("", "writebench"); err != nil {
+// start starts the servers. They keep the data in memory if dir is empty. Otherwise they
+// flush each write to the disk, as package cluster does.
+func (s *natsStore) start(ctx context.Context, keys int, dir string) (err error) {
+	s.revisions, s.storage = make([]uint64, keys), jetstream.FileStorage
+	if dir == "" {
+		s.storage = jetstream.MemoryStorage
+	}
+	if s.dir, err = os.MkdirTemp(dir, "writebench"); err != nil {
 		return err
 	}
 	ports, err := freePorts(members)
@@ -45,7 +53,7 @@ func (s *natsStore) start(ctx context.Context, keys int) (err error) {
 			return err
 		}
 	}
-	return fill(ctx, s, keys)
+	return nil
 }
 
 // freePorts returns unused ports, since a server needs its routes in advance.
@@ -65,7 +73,7 @@ func (s *natsStore) startServer(port int, all []int) error {
 	name := fmt.Sprint("s", port)
 	opts := &server.Options{
 		ServerName: name, Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true,
-		JetStream: true, StoreDir: filepath.Join(s.dir, name),
+		JetStream: true, StoreDir: filepath.Join(s.dir, name), SyncAlways: s.storage == jetstream.FileStorage,
 		Cluster: server.ClusterOpts{Name: "writebench", Host: "127.0.0.1", Port: port},
 	}
 	for _, other := range all {
@@ -94,7 +102,7 @@ func (s *natsStore) connect(ctx context.Context, srv *server.Server) error {
 	if err != nil {
 		return err
 	}
-	config := jetstream.KeyValueConfig{Bucket: "values", Replicas: members, Storage: jetstream.MemoryStorage}
+	config := jetstream.KeyValueConfig{Bucket: "values", Replicas: members, Storage: s.storage}
 	for begun := time.Now(); time.Since(begun) < startTimeout; time.Sleep(100 * time.Millisecond) {
 		var bucket jetstream.KeyValue
 		if bucket, err = js.CreateOrUpdateKeyValue(ctx, config); err == nil {
@@ -105,8 +113,21 @@ func (s *natsStore) connect(ctx context.Context, srv *server.Server) error {
 	return err
 }
 
-func (s *natsStore) write(ctx context.Context, member int, key string, value []byte) error {
-	_, err := s.buckets[member].Put(ctx, key, value)
+func (s *natsStore) put(ctx context.Context, k key) (err error) {
+	s.revisions[k], err = s.buckets[k.member()].Put(ctx, k.String(), randomValue())
+	return err
+}
+
+// putNumber stands in for an addition, which the bucket lacks. A real one would need
+// a read as well.
+func (s *natsStore) putNumber(ctx context.Context, k key) (err error) {
+	s.revisions[k], err = s.buckets[k.member()].Put(ctx, k.String(), []byte("17"))
+	return err
+}
+
+// swap replaces the value that the previous call has written.
+func (s *natsStore) swap(ctx context.Context, k key) (err error) {
+	s.revisions[k], err = s.buckets[k.member()].Update(ctx, k.String(), randomValue(), s.revisions[k])
 	return err
 }
 
