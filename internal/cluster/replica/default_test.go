@@ -122,3 +122,44 @@ func TestOutdatedMemberKeepsDefaultAfterForgottenDeletion(t *testing.T) {
 	g.run(time.Minute)
 	g.want("k", "imported")
 }
+
+// Member 1 has started alone, and deletes a key while it fetches the cluster's data.
+func TestDeleteDuringFirstFetchCounts(t *testing.T) {
+	for name, test := range map[string]struct {
+		before, after func(*group)
+		want          string
+	}{
+		"plain":        {},
+		"after a Put":  {before: func(g *group) { g.put(1, "k", "own") }},
+		"before a Put": {after: func(g *group) { g.put(1, "k", "own") }, want: "own"},
+		"the fetch fails": {after: func(g *group) {
+			g.partition(0, 1)
+			g.run(20 * time.Second)
+			g.partition()
+		}},
+		"the process restarts": {after: func(g *group) { g.restart(1) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newStoppedGroup(t, 2)
+			g.start(0, nil)
+			g.start(1, nil)
+			g.put(0, "k", "chosen")
+			g.put(0, "other", "chosen")
+			g.partition(0, 1)
+			g.start(1, nil)
+			g.run(time.Second)
+			g.partition()
+			g.put(1, "other", "own")
+			if test.before != nil {
+				test.before(g)
+			}
+			g.delete(1, "k")
+			if test.after != nil {
+				test.after(g)
+			}
+			g.run(5 * time.Minute)
+			g.want("k", test.want)
+			g.want("other", "chosen")
+		})
+	}
+}
