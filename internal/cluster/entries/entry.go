@@ -23,9 +23,9 @@ const (
 	// bounds what is decoded: a name is a key in member maps, so it has at most
 	// MaxKey bytes.
 	MaxWriter = 512
-	// Overhead is the memory that an entry takes in addition to its key and
-	// value, in bytes, without indexOverhead. It is rounded up: a test of package
-	// replica checks it against the heap.
+	// Overhead is what an entry counts in addition to its key and value, in
+	// bytes. It is about the memory that the entry takes: a test of package replica
+	// checks it against the heap. If it grew, stored data might no longer fit.
 	Overhead = 160
 )
 
@@ -52,8 +52,7 @@ type Entry struct {
 	memo      any   // the decoded value, or nil
 }
 
-// Size returns the memory of the entry itself, in bytes: a Store counts
-// Map.SizeOf. e may be nil.
+// Size returns the memory that the entry counts, in bytes. e may be nil.
 func (e *Entry) Size() int {
 	if e == nil {
 		return 0

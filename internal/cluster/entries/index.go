@@ -2,14 +2,9 @@ package entries
 
 import "github.com/google/btree"
 
-const (
-	// indexDegree lets a node of the B-tree hold 63 to 127 keys. Their arrays then
-	// fit the allocator's size classes of 1 and 2 KiB without waste.
-	indexDegree = 64
-	// indexOverhead is the memory that a key takes in the index, in bytes. It is the
-	// worst case: keys that arrive in order leave each node half empty.
-	indexOverhead = 32
-)
+// indexDegree lets a node of the B-tree hold 63 to 127 keys. Their arrays then
+// fit the allocator's size classes of 1 and 2 KiB without waste.
+const indexDegree = 64
 
 // index holds the keys that have a value, in sorted order. It does not refer to
 // the entries, so overwriting a value does not change it. The zero value is empty.

@@ -47,7 +47,7 @@ func TestTombstonesLeaveRoomForExpiredKeys(t *testing.T) {
 
 func TestExpiredKeysInFullStoreAreBounded(t *testing.T) {
 	for _, test := range []struct{ tombstones, excess int }{{0, 0}, {1, 1}, {2, 2}, {3, 2}, {16, 2}} { // in sixteenths of MaxBytes
-		const oneEntry = Overhead + indexOverhead + 36
+		const oneEntry = Overhead + 36
 		s, m := newStore(t)
 		s.fillWithExpired(m)
 		s.fill(m, test.tombstones*s.MaxBytes/16, true)
@@ -71,5 +71,14 @@ func BenchmarkFullStore(b *testing.B) {
 		runtime.ReadMemStats(&stats)
 		b.ReportMetric(float64(stats.HeapAlloc)/1e6, "heap-MB")
 		b.ReportMetric(float64(s.Size())/1e6, "counted-MB")
+	}
+}
+
+// Users have chosen MaxBytes by this figure, and their stored data must still fit.
+func TestEntryCounts160Bytes(t *testing.T) {
+	s, m := newStore(t)
+	s.fill(m, s.MaxBytes, false)
+	if want := s.MaxBytes / (160 + 36); m.Len() != want {
+		t.Errorf("%d bytes hold %d keys of 36 bytes, want %d", s.MaxBytes, m.Len(), want)
 	}
 }

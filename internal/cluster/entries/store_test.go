@@ -122,7 +122,7 @@ func TestFullStorePutsNoRecentEntryInDoubt(t *testing.T) {
 	s, m := newStore(t)
 	s.must(s.Put(m, "k", "v", 0))
 	s.must(s.Put(m, "k", "v", time.Second))
-	s.must(s.Put(m, "large", string(make([]byte, s.MaxBytes-2*(Overhead+indexOverhead)-20)), 0))
+	s.must(s.Put(m, "large", string(make([]byte, s.MaxBytes-2*Overhead-20)), 0))
 	s.at(time.Minute)
 	s.must(s.Put(m, "new", "v", 0))
 	if m.Find("k") != nil || m.Forgotten() >= startWall {

@@ -76,7 +76,7 @@ func (s *Store) write(m *Map, key string, e *Entry, limit int) error {
 	} else {
 		e.Key = strings.Clone(key) // it may be a part of a long string
 	}
-	if !s.makeRoom(m.SizeOf(e)-s.freedBy(m, e, seen), limit) {
+	if !s.makeRoom(e.Size()-s.freedBy(m, e, seen), limit) {
 		return ErrFull
 	}
 	e.Writer, e.Written = s.Self, s.now

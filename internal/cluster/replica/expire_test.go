@@ -157,7 +157,8 @@ func TestMemory(t *testing.T) {
 			g.put(0, fmt.Sprintf("%064d", i), fmt.Sprintf("%016d", round))
 			g.members[0].Take()
 		}
-		if takes, counts := (heapSize()-before)/count, g.members[0].Size()/count; takes > counts {
+		const uncounted = 16 // the most that Options.MaxBytes of package cluster admits
+		if takes, counts := (heapSize()-before)/count, g.members[0].Size()/count; takes > counts+uncounted {
 			t.Errorf("round %d: an entry takes %d bytes, but counts %d", round, takes, counts)
 		}
 	}

@@ -132,7 +132,7 @@ func (d *shared) dataSize() (size int) {
 			break
 		}
 		for _, e := range sp.AllToSave() {
-			size += sp.SizeOf(e)
+			size += e.Size()
 		}
 	}
 	return size
