@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // Both members that use the maps are in one zone.
@@ -153,6 +154,26 @@ func TestDroppedMapGetsKeeperAgain(t *testing.T) {
 		s.start("a", "b")
 		s.count("a", "tenant")
 		s.empty("a", "tenant")
+		if s.has("b", "tenant") {
+			t.Error("the keeper still has the emptied map")
+		}
+		s.must(s.open("a", "tenant").Put("n", 7))
+		time.Sleep(time.Second)
+		s.kill("a")
+		s.wantCount("b", "tenant", 7)
+	})
+}
+
+// The keeper cannot tell the writer that it drops the map.
+func TestMapDroppedUnnoticedGetsKeeperAgain(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b")
+		s.must(s.open("a", "tenant").PutTTL("n", 1, time.Second))
+		time.Sleep(time.Second)
+		s.net.Link("b", "a").Set(memberlisttest.Conditions{Refuse: 1})
+		time.Sleep(10 * time.Minute)
+		s.net.Link("b", "a").Set(memberlisttest.Conditions{})
 		if s.has("b", "tenant") {
 			t.Error("the keeper still has the emptied map")
 		}

@@ -202,3 +202,86 @@ func TestVolumesUnderNewNamesBlockNoMap(t *testing.T) {
 		}
 	})
 }
+
+// The missing members' lists of maps are final, because they were closing.
+func TestSmallerRestartBlocksOnlyMissingMaps(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.opts.Dir = "/data"
+		s.start("a", "b", "c", "d", "e")
+		s.count("a", "tenant")
+		time.Sleep(2 * time.Second)
+		holders, others := s.holders("tenant"), s.others("tenant")
+		s.closeAll()
+		for round := range 3 {
+			s.start(others...)
+			s.start(fmt.Sprint("new", round))
+			for _, name := range s.names() {
+				s.count(name, fmt.Sprint(name, " in round ", round))
+				s.wantNotLoaded(name, "tenant")
+			}
+			time.Sleep(time.Duration(round) * 6 * time.Minute)
+			s.close(fmt.Sprint("new", round))
+			s.closeAll()
+		}
+		s.start(others...)
+		s.start(holders[0])
+		s.wantCount(others[0], "tenant", 1)
+	})
+}
+
+// The members that close last have a map that the first ones have never heard of.
+func TestMembersThatKeptRunningMayHaveAnyMap(t *testing.T) {
+	t.Parallel()
+	for name, closeFirst := range map[string]func(*site){
+		"the others close before them": func(s *site) {
+			for _, name := range []string{"a", "b", "c"} {
+				s.close(name)
+			}
+		},
+		"one of the others has seen them restart": func(s *site) {
+			s.closeAll()
+			s.start("c", "d", "e")
+			s.close("c")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.opts.Dir = "/data"
+				s.start("a", "b", "c", "d", "e")
+				closeFirst(s)
+				s.count("d", "tenant")
+				s.closeAll()
+				s.start("a", "b", "c")
+				time.Sleep(11 * time.Minute)
+				for _, name := range s.names() {
+					s.wantNotLoaded(name, "tenant")
+				}
+			})
+		})
+	}
+}
+
+// The map is emptied while a member that lists it is missing.
+func TestEmptiedMapIsNotBlocked(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.opts.Dir, s.opts.TombstoneTTL = "/data", time.Minute
+		s.start("a", "b", "lost", "job")
+		s.count("lost", "tenant")
+		time.Sleep(2 * time.Second)
+		s.lose("lost")
+		s.must(s.open("job", "tenant").Delete("n"))
+		s.close("job")
+		time.Sleep(10 * time.Minute)
+		s.start("new")
+		s.wantCount("new", "tenant", 0)
+		s.close("new")
+
+		s.must(s.nodes["a"].Memberlist().ForceRemove("lost"))
+		time.Sleep(time.Minute)
+		if s.has("a", "tenant") || s.has("b", "tenant") {
+			t.Error("a keeper still has the emptied map after the removal")
+		}
+	})
+}

@@ -2,7 +2,9 @@ package format
 
 import (
 	"encoding/binary"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
@@ -19,6 +21,15 @@ type Retention struct {
 	// Unreachable are the members that may run on the other side of a partition. Each
 	// is stored as an absent holder that lacks no deletions.
 	Unreachable []string
+	// Closed has Announcement.Spaces of those Holders that were closing, by name. Such
+	// a member takes no further maps.
+	Closed map[string]string
+}
+
+// Equal reports whether r and other have the same content.
+func (r Retention) Equal(other Retention) bool {
+	return r.Horizon == other.Horizon && slices.Equal(r.Holders, other.Holders) &&
+		slices.Equal(r.Unreachable, other.Unreachable) && maps.Equal(r.Closed, other.Closed)
 }
 
 // Holder is a member that may return with data.
@@ -33,12 +44,18 @@ const (
 	horizonKey = "\x00"
 	// noAge stands for entries.Never.
 	noAge = math.MaxUint32 >> 1
+	// closedState is the state of an item that begins an empty list in Retention.Closed.
+	// Each space adds 1. As an age, it would be 68 years.
+	closedState = noAge<<1 - 1 - MaxListed
 )
 
 // AppendRetention appends to a result of Origin. Each item has the form of a
 // removed key, so the records keep format 1.
 func (w Recorder) AppendRetention(origin []byte, r Retention) []byte {
 	origin = w.appendHolder(origin, Holder{Name: horizonKey, Since: r.Horizon})
+	for _, name := range slices.Sorted(maps.Keys(r.Closed)) {
+		origin = appendClosed(origin, name, r.Closed[name])
+	}
 	for _, name := range r.Unreachable {
 		origin = w.appendHolder(origin, Holder{Name: name, Since: entries.Never, IsAbsent: true})
 	}
@@ -53,31 +70,62 @@ func (w Recorder) appendHolder(b []byte, h Holder) []byte {
 	if h.Since != entries.Never {
 		age = uint32(max(0, w.Now-h.Since) / time.Second)
 	}
-	b = binary.LittleEndian.AppendUint32(append(b, flagRemoved), age<<1|uint32(flagIf(h.IsAbsent, 1)))
-	return field.AppendString(b, h.Name)
+	return appendItem(b, age<<1|uint32(flagIf(h.IsAbsent, 1)), h.Name)
+}
+
+// appendClosed appends one item with the number of a member's spaces, and one with
+// each identifier. 0.17.0 takes them for a holder, which its item in Holders replaces.
+func appendClosed(b []byte, name, spaces string) []byte {
+	b = appendItem(b, closedState+uint32(len(spaces)/IDSize), name)
+	for id := range (&Announcement{Spaces: spaces}).SpaceIDs {
+		b = appendItem(b, id, name)
+	}
+	return b
+}
+
+func appendItem(b []byte, state uint32, name string) []byte {
+	return field.AppendString(binary.LittleEndian.AppendUint32(append(b, flagRemoved), state), name)
 }
 
 // retention is the reverse of AppendRetention.
 func (r *reader) retention(now time.Duration) *Retention {
-	retention := &Retention{Horizon: r.holder(now).Since}
+	state, _ := r.item()
+	retention := &Retention{Horizon: sinceOf(state, now), Closed: make(map[string]string)}
 	for !r.Empty() {
-		if h := r.holder(now); h.IsAbsent && h.Since == entries.Never {
-			retention.Unreachable = append(retention.Unreachable, h.Name)
-		} else {
+		state, name := r.item()
+		switch h := (Holder{Name: name, Since: sinceOf(state, now), IsAbsent: state&1 != 0}); {
+		case state >= closedState && state <= closedState+MaxListed:
+			retention.Closed[name] = r.spaces(state - closedState)
+		case h.IsAbsent && h.Since == entries.Never:
+			retention.Unreachable = append(retention.Unreachable, name)
+		default:
 			retention.Holders = append(retention.Holders, h)
 		}
 	}
 	return retention
 }
 
-func (r *reader) holder(now time.Duration) Holder {
+// spaces reads n items with identifiers.
+func (r *reader) spaces(n uint32) string {
+	var ids []byte
+	for range n {
+		id, _ := r.item()
+		ids = AppendID(ids, id)
+	}
+	return string(ids)
+}
+
+func (r *reader) item() (state uint32, name string) {
 	if r.Byte() != flagRemoved {
 		r.Fail()
 	}
-	state := r.Uint32()
-	h := Holder{Name: r.String(entries.MaxKey), Since: entries.Never, IsAbsent: state&1 != 0}
+	return r.Uint32(), r.String(entries.MaxKey)
+}
+
+// sinceOf returns Holder.Since for the state of an item.
+func sinceOf(state uint32, now time.Duration) time.Duration {
 	if age := state >> 1; age != noAge {
-		h.Since = now - seconds(uint64(age))
+		return now - seconds(uint64(age))
 	}
-	return h
+	return entries.Never
 }

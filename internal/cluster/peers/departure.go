@@ -17,6 +17,8 @@ const (
 	// maxDepartures limits the memory for members that never return. It is
 	// higher than the size of the largest cluster that is supported.
 	maxDepartures = 8192
+	// recalledProcess is Departure.Process after Recall. Real processes have odd numbers.
+	recalledProcess = 2
 )
 
 // Departure describes a member that has shared data, and is gone.
@@ -71,7 +73,7 @@ func (s *Departures) Add(p *Peer, now time.Duration, survivors int) {
 // this member ended, and returns its departure. It may have any space.
 func (s *Departures) Recall(name string, now time.Duration) *Departure {
 	if s.ByName[name] == nil {
-		s.ByName[name] = &Departure{HasMany: true, At: now, CopiedAt: now + UnreachableTimeout, IsAwaited: true}
+		s.ByName[name] = &Departure{Process: recalledProcess, HasMany: true, At: now, CopiedAt: now + UnreachableTimeout, IsAwaited: true}
 	}
 	return s.ByName[name]
 }
@@ -92,7 +94,7 @@ func (s *Departures) Return(name string, now time.Duration) {
 }
 
 // IsRecalled reports whether d, which may be nil, is the result of Recall.
-func (d *Departure) IsRecalled() bool { return d != nil && d.Process == 0 }
+func (d *Departure) IsRecalled() bool { return d != nil && d.Process == recalledProcess }
 
 // Trim forgets the oldest departures beyond maxDepartures.
 func (s *Departures) Trim() {

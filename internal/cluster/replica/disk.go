@@ -186,9 +186,27 @@ func (m *Member) AllNames() (names []string) {
 
 // retentionToSave returns what the next process must know about the other members.
 func (m *Member) retentionToSave() format.Retention {
-	r := m.eviction.Save(m.storing())
-	r.Unreachable = m.rivals()
+	storing := m.storing()
+	r := m.eviction.Save(storing)
+	r.Unreachable, r.Closed = m.rivals(), make(map[string]string)
+	for _, name := range storing {
+		if spaces, ok := m.finalSpaces(name); ok {
+			r.Closed[name] = spaces
+		}
+	}
 	return r
+}
+
+// finalSpaces returns the spaces that a member has listed when it closed. ok is false
+// if that is not known: a member that outlives this process can take any map.
+func (m *Member) finalSpaces(name string) (spaces string, ok bool) {
+	if p := m.roster.Alive[name]; p != nil {
+		return p.Spaces, p.Closing && !p.HasClosed && !p.HasMany
+	}
+	if d := m.departures.ByName[name]; d != nil {
+		return d.Spaces, (d.Closing || d.IsRecalled()) && !d.HasMany
+	}
+	return "", false
 }
 
 // noteUnreachable asks for a record if the unreachable members have changed. Otherwise
@@ -217,7 +235,7 @@ func (m *Member) storing() []string {
 // records have it. It grows with the cluster, and rarely changes.
 func (m *Member) appendChangedRetention(origin []byte) []byte {
 	saved, r := m.toSave.retention, m.retentionToSave()
-	if saved != nil && saved.Horizon == r.Horizon && slices.Equal(saved.Holders, r.Holders) && slices.Equal(saved.Unreachable, r.Unreachable) {
+	if saved != nil && saved.Equal(r) {
 		return origin
 	}
 	m.toSave.retention = &r

@@ -20,8 +20,7 @@ import (
 
 // reportRef identifies the entries of a report. No member has this space, so those
 // of 0.17.0 ignore them. An entry lives from Departure.At to Departure.CopiedAt. Its
-// key is the name of the member, and its value the announcement, unless the departure
-// is recalled.
+// key is the name of the member, and its value the announcement.
 var reportRef = entries.NewRef(MemberMap, "\x00missing")
 
 // reportToNewcomers sends a report to the new processes that have started. About as
@@ -69,29 +68,27 @@ func (m *Member) sendReport(to string) bool {
 }
 
 func reportEntry(name string, d *peers.Departure) *entries.Entry {
-	e := &entries.Entry{Key: name, Written: d.At, TTL: d.CopiedAt - d.At}
-	if a := d.Announcement; !d.IsRecalled() {
-		a.Profile = ""
-		e.Value = a.Encode()
-	}
-	return e
+	a := d.Announcement
+	a.Profile = ""
+	return &entries.Entry{Key: name, Value: a.Encode(), Written: d.At, TTL: d.CopiedAt - d.At}
 }
 
 // receiveReport takes over a departure, unless this member has seen it itself. A start
 // has its own rule for failed members: see silent.go.
 func (m *Member) receiveReport(e *entries.Entry) {
 	own := m.departures.ByName[e.Key]
-	a, isAnnounced := format.DecodeAnnouncement(e)
-	if m.phase < running || m.isPresent(e.Key) || own != nil && !(own.IsRecalled() && own.IsAwaited && isAnnounced) {
+	a, ok := format.DecodeAnnouncement(e)
+	if !ok || m.phase < running || m.isPresent(e.Key) || own != nil && !(own.IsRecalled() && own.IsAwaited) {
 		return
 	}
-	if !isAnnounced {
-		a = Announcement{Stores: true, HasMany: true}
+	d := &peers.Departure{Announcement: a, At: e.Written, CopiedAt: e.Written + e.TTL, IsAwaited: true, IsOverdue: true}
+	d.Unreachable = !d.IsRecalled() || !d.Stores
+	if own == nil || !d.IsRecalled() {
+		m.departures.ByName[e.Key] = d
+		m.followDirectory(e.Key)
+	} else if d.HasMany || d.Spaces != own.Spaces { // it is not known whose records are the later ones
+		own.Spaces, own.HasMany = "", true
 	}
-	m.departures.ByName[e.Key] = &peers.Departure{
-		Announcement: a, At: e.Written, CopiedAt: e.Written + e.TTL, Unreachable: isAnnounced, IsAwaited: true, IsOverdue: true,
-	}
-	m.followDirectory(e.Key)
 	m.missing.recheckSoon(m.now)
 }
 

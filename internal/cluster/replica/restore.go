@@ -28,7 +28,9 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 		m.eviction.Restore(r.Retention, r.Running, m.now)
 		for _, h := range r.Retention.Holders {
 			if !h.IsAbsent { // after a stop of all members, it may have late maps that this one lacks
-				m.departures.Recall(h.Name, m.now).Stores = true
+				d := m.departures.Recall(h.Name, m.now)
+				spaces, hasClosed := r.Retention.Closed[h.Name]
+				d.Stores, d.Spaces, d.HasMany = true, spaces, !hasClosed
 			}
 			m.updateHold(h.Name)
 		}

@@ -40,16 +40,36 @@ func (m *Member) dropEmptied() {
 		}
 	}
 	m.remove(emptied...)
+	m.tellHolders(emptied)
 	m.trimRetired()
 }
 
-// mayDrop reports whether nothing needs a map.
+// mayDrop reports whether nothing needs a map. While missing members may have it, a
+// load needs the empty copy.
 func (m *Member) mayDrop(sp *Space) bool {
-	return !sp.isOpen && sp.isBare() && !sp.HasGaps && sp.unsaved == nil && !sp.IsLoading() && !m.awaitsAny(sp)
+	isIdle := !sp.isOpen && sp.isBare() && !sp.HasGaps && sp.unsaved == nil && !sp.IsLoading() && !m.awaitsAny(sp)
+	return isIdle && len(m.absentHolders(sp.ID, nil)) == 0
+}
+
+// tellHolders tells the holders of dropped maps not to count on this member. Those
+// that run 0.17.0 do not ask.
+func (m *Member) tellHolders(dropped []*Space) {
+	for _, p := range m.roster.Sharing {
+		var list []format.Digest
+		for _, sp := range dropped {
+			if sp.handover.HasHolder(p) {
+				list = append(list, format.Digest{Space: sp.Ref, State: format.Absent})
+			}
+		}
+		if len(list) > 0 {
+			m.sendDigests(format.Route{To: p.Name, Stream: true}, 0, list)
+		}
+	}
 }
 
 // checkHolders is called before this member relies on the holders of a map. If the map
-// has been empty, they may have dropped it. Their answers show that.
+// has been empty, they may have dropped it, and their message may have been lost. Their
+// answers show that.
 func (m *Member) checkHolders(sp *Space) {
 	isEmpty := sp.Count() == 0
 	if sp.wasEmpty && !isEmpty {

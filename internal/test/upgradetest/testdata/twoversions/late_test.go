@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,5 +86,57 @@ func TestLateMapsOutlastRollback(t *testing.T) {
 		}
 		h.count("b", "read", 2)
 		h.count("b", "idle", 1)
+	})
+}
+
+// A current keeper drops an emptied map. A member of the release writes to it again,
+// and crashes without a call of Sync.
+func TestDroppedMapGetsKeeperAgain(t *testing.T) {
+	for _, otherMaps := range []int{0, 140} { // the keeper lists its maps, or has too many
+		synctest.Test(t, func(t *testing.T) {
+			h := newHistory(t)
+			h.start(current, "a")
+			h.start(earlier, "b")
+			writer := h.members["b"].node.(*releasedcluster.Node)
+			for i := range otherMaps {
+				h.check(releasedcluster.OpenMap[int](writer, fmt.Sprint("other", i)).Put("n", 1))
+			}
+			m := releasedcluster.OpenMap[int](writer, "tenant")
+			h.check(m.PutTTL("n", 1, 20*time.Second))
+			time.Sleep(5 * time.Minute)
+			h.check(m.Put("n", 2))
+			time.Sleep(time.Second)
+			h.net.Crash("b")
+			time.Sleep(30 * time.Second)
+			if got, _, err := cluster.OpenMap[int](h.members["a"].node.(*cluster.Node), "tenant").Lookup("n"); got != 2 {
+				t.Errorf("beside %d other maps, Lookup returns %d and %v, want 2", otherMaps, got, err)
+			}
+		})
+	}
+}
+
+// The release must read the lists of maps that members store when they close together.
+func TestRollbackAfterJointClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t)
+		for _, name := range names {
+			h.start(current, name)
+		}
+		h.count("a", "tenant", 0)
+		time.Sleep(5 * time.Second)
+		var closing, starting sync.WaitGroup
+		for _, m := range h.members {
+			closing.Go(func() { _ = m.node.Close() })
+		}
+		closing.Wait()
+		for _, name := range names {
+			m := earlier(h, name)
+			h.members[name] = m
+			starting.Go(func() { _ = m.node.Start(t.Context()) })
+		}
+		starting.Wait()
+		time.Sleep(time.Minute)
+		h.count("c", "tenant", 1)
+		h.count("c", "new", 0)
 	})
 }
