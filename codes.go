@@ -60,7 +60,7 @@ const (
 	CodeCheckFailing   Code = "check_failing"   // the health check of this node fails
 	CodeShardStuck     Code = "shard_stuck"     // shards cannot start or move, return early, or crash their process
 	CodeShardStale     Code = "shard_stale"     // shards have started without the latest changes of maps
-	CodeShardsDiffer   Code = "shards_differ"   // members have opened different numbers of shards
+	CodeShardsDiffer   Code = "shards_differ"   // members have opened shards with different counts or voters
 	CodeNoQuorum       Code = "no_quorum"       // no majority allows this node to run shards
 )
 

@@ -19,6 +19,11 @@ type dirRecord struct {
 	ID        uint64                         `json:"id"`                  // random; identifies the directory, whatever its member's name
 	Unstarted bool                           `json:"unstarted,omitempty"` // no Start has succeeded with the directory
 	Shards    map[string]succession.Standing `json:"shards,omitempty"`    // by name
+	Votes     map[string]vote                `json:"votes,omitempty"`     // by the name of the shards
+
+	// BeganBlank means that the directory may have replaced a lost one. As a voter, its
+	// member then counts only when it has caught up. Directories of 0.17.0 count.
+	BeganBlank bool `json:"beganBlank,omitempty"`
 }
 
 // restoreRecord reads the record of the previous process. n.mu is held.
@@ -27,6 +32,7 @@ func (n *Node) restoreRecord(r *replica.Restorer) {
 	if json.Unmarshal([]byte(r.Annotation), record) != nil {
 		*record = dirRecord{Unstarted: r.Maps == nil}
 	}
+	record.BeganBlank = record.BeganBlank || record.Unstarted
 	record.ID = cmp.Or(record.ID, n.store.Process)
 	n.serving.successions.restore(record)
 	n.disk.hasStarted, n.store.HasRun = !record.Unstarted, !record.Unstarted

@@ -42,7 +42,12 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 // The voters are names of members that open these shards; they need not call
 // Run. A lease of 0 means 5 times Config.ProbeInterval. Any other must be
 // between Config.ProbeInterval and an hour. Give all members the same voters
-// and lease.
+// and lease, and add or remove one voter per deploy. Lists that could each have a
+// majority of their own stop the shards.
+//
+// A voter without Options.Dir, or with a new one, counts for the state in maps only
+// when it has caught up. If that needs an absent voter, the shards wait until it
+// returns, or is removed with Memberlist.ForceRemove.
 //
 // The changes that a former owner makes to a [Map] lose to those of the next one,
 // whatever the clocks say. If a callback or handler has not returned when the next

@@ -25,9 +25,7 @@ func TestConfirmedWritesSurvivePowerFailure(t *testing.T) {
 					time.Sleep(20 * time.Millisecond) // the voters have that in memory
 					c.wantTotal(owner, 1, i+1)
 				}
-				for _, m := range []*counter{second, third, owner} {
-					c.kill(m)
-				}
+				c.kill(owner, second, third)
 				c.start([]string{second.name, third.name}, withFilesOf(second, third))
 				c.wantTotal(c.members[second.name], 0, 5)
 			})

@@ -4,13 +4,17 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/testutil/disktest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -49,9 +53,7 @@ func withCounters(t *testing.T, f func(*testing.T, *counterCluster)) {
 		c := &counterCluster{t, testbed.New(t), make(map[string]*counter)}
 		c.heal()
 		defer func() {
-			for _, m := range c.members {
-				c.kill(m)
-			}
+			c.kill(slices.Collect(maps.Values(c.members))...)
 		}()
 		f(t, c)
 	})
@@ -66,6 +68,12 @@ func onDisk(m *counter) { m.files = disktest.New() }
 
 // start starts members together, and gives their shard the time to start.
 func (c *counterCluster) start(names []string, change ...func(*counter)) {
+	c.launch(names, change...)
+	time.Sleep(15 * time.Second)
+}
+
+// launch is like start, but waits only for Start.
+func (c *counterCluster) launch(names []string, change ...func(*counter)) {
 	var starting sync.WaitGroup
 	for _, name := range names {
 		m := c.create(name, change)
@@ -77,7 +85,6 @@ func (c *counterCluster) start(names []string, change ...func(*counter)) {
 		})
 	}
 	starting.Wait()
-	time.Sleep(15 * time.Second)
 }
 
 func (c *counterCluster) create(name string, change []func(*counter)) *counter {
@@ -131,17 +138,54 @@ func (c *counterCluster) roles() (owner, second, third *counter) {
 	return c.members[o.Name], c.members[others[0]], c.members[others[1]]
 }
 
-// kill takes the power from a member. Its files are then those that have survived.
-func (c *counterCluster) kill(m *counter) {
-	if m.files != nil {
-		m.files = m.files.AfterPowerFailure(rand.New(rand.NewPCG(1, 0)))
+// kill takes the power from members. Their files are then those that have survived.
+func (c *counterCluster) kill(members ...*counter) {
+	for _, m := range members {
+		if m.files != nil {
+			m.files = m.files.AfterPowerFailure(rand.New(rand.NewPCG(1, 0)))
+		}
+		c.net.Crash(m.name)
 	}
-	c.net.Crash(m.name)
-	if list := m.Memberlist(); list != nil {
-		_ = list.Shutdown()
+	for _, m := range members {
+		if list := m.Memberlist(); list != nil {
+			_ = list.Shutdown()
+		}
 	}
-	_ = m.Close()
-	delete(c.members, m.name)
+	for _, m := range members {
+		_ = m.Close()
+		delete(c.members, m.name)
+	}
+}
+
+// wantProblem checks that a member has a problem with a code and a text.
+func (c *counterCluster) wantProblem(m *counter, code, text string) {
+	c.t.Helper()
+	problems := m.Memberlist().Problems()
+	if !slices.ContainsFunc(problems, func(p memberlist.Problem) bool { return string(p.Code) == code && strings.Contains(p.Text, text) }) {
+		c.t.Errorf("%s has the problems %v, want %s with %q", m.name, problems, code, text)
+	}
+}
+
+// wantRefusal checks that a request is not admitted, and that the error has a text.
+func (c *counterCluster) wantRefusal(m *counter, text string) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if total, err := addQuery.Call(ctx, m.shards, "k", 0); !errors.Is(err, ErrNotAdmitted) || !strings.Contains(err.Error(), text) {
+		c.t.Errorf("a request on %s returns %d, %v, want ErrNotAdmitted with %q", m.name, total, err, text)
+	}
+}
+
+// epoch returns the epoch of the shard.
+func (c *counterCluster) epoch() (epoch uint64) {
+	c.t.Helper()
+	for _, m := range c.members {
+		_ = m.shards.Do(context.Background(), "k", func(_ context.Context, shard Shard) { epoch = shard.Epoch })
+	}
+	if epoch == 0 {
+		c.t.Fatal("the shard runs nowhere")
+	}
+	return epoch
 }
 
 // withFilesOf restarts members with the files of their previous processes.

@@ -7,6 +7,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -26,6 +27,20 @@ func (n *Node) startWait() error {
 		return verdict.Reason
 	}
 	return n.replicasWait()
+}
+
+// notStarted says that Start has not returned, and why. It is nil afterwards.
+func (n *Node) notStarted() error {
+	switch {
+	case n.started.Err() != nil:
+		return nil
+	case n.Memberlist() == nil:
+		return errors.New("this node has not started: call Start")
+	}
+	if reason := n.startWait(); reason != nil {
+		return fmt.Errorf("this node's Start still waits: %w", reason)
+	}
+	return errors.New("this node's Start still waits for other members or their data")
 }
 
 // failedReplicas returns the failed members with maps for which Start waits.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/util/logging"
 )
@@ -15,6 +16,7 @@ type Options struct {
 	Self          string // the name of this member
 	ProbeInterval time.Duration
 	LeaveTimeout  time.Duration
+	HasDir        bool // the node has a data directory
 	Problems      *diagnose.Board
 	Log           *logging.Limiter
 }
@@ -30,6 +32,27 @@ type Host interface {
 	Maps
 	Confirmations
 	Succession
+	Votes
+	VoterMemory
+}
+
+// Votes stores a voter's clock of the epochs. Its methods get the name of the shards.
+type Votes interface {
+	// LoadRecord returns the latest record. isRead is false until the data directory
+	// has been read.
+	LoadRecord(name string) (r shards.Record, isRead bool)
+	// SetRecord replaces the record with the next write to the disk.
+	SetRecord(name string, r shards.Record)
+	// AwaitDisk waits until that write has succeeded or failed, or ctx ends.
+	AwaitDisk(ctx context.Context)
+}
+
+// VoterMemory knows whether a voter has all that its previous processes have confirmed.
+// Its methods get the name of the shards.
+type VoterMemory interface {
+	IsIntact(name string) bool
+	// NoteIntact records that the voter has caught up.
+	NoteIntact(name string)
 }
 
 // Succession keeps shards from starting on stale maps after a restart: see package

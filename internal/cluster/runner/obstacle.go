@@ -4,9 +4,12 @@ package runner
 // of Drain and the readiness of the node all use these sentences.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // situation has the facts that decide whether shards can start on this member.
@@ -21,6 +24,8 @@ type situation struct {
 	hasLease      bool // or needs none
 	getsNoPackets bool
 
+	conflict string // see voters.conflict
+
 	running []string // members on which granted shards have not ended
 	late    []string // members whose report is missing
 }
@@ -29,7 +34,7 @@ type situation struct {
 func (s *Shards) situationLocked() situation {
 	running, late := s.machine.Obstacles()
 	return situation{
-		view: s.view, voters: s.voters, running: running, late: late,
+		view: s.view, voters: s.voters, conflict: s.voters.conflict(s.view, s.machine.Conflicts()), running: running, late: late,
 		isInRun: s.run != nil, isWaiting: !s.machine.Waiting().Empty(), isFetching: s.machine.IsFetching(),
 		isHeld:   s.machine.IsFetching() && s.host.AwaitsNewest(s.opts.Name),
 		hasLease: s.machine.HasLease(), getsNoPackets: s.host.GetsNoPackets(),
@@ -42,10 +47,14 @@ func (s situation) obstacle() string {
 	switch voters := s.voters.obstacle(s.view); {
 	case s.getsNoPackets:
 		return "the node has not received any packet"
+	case s.conflict != "":
+		return s.conflict
 	case len(s.running) > 0:
 		return "they have not ended on " + someNames(s.running)
 	case s.isHeld:
 		return "they wait for a member that may have newer state"
+	case s.isFetching && s.voters.tooBlank(s.view) != "":
+		return s.voters.tooBlank(s.view)
 	case s.isFetching && len(s.late) == 0:
 		return "the changes of maps have not arrived from all members"
 	case voters != "":
@@ -58,6 +67,33 @@ func (s situation) obstacle() string {
 		return "these members do not answer or list other members: " + someNames(s.late)
 	}
 	return "another member bids for them, or the cluster has only just started"
+}
+
+// quorumObstacle implements placement.
+func (s *Shards) quorumObstacle(owner string) string {
+	if len(s.opts.Voters) == 0 {
+		return ""
+	}
+	s.lockCurrent()
+	defer s.mu.Unlock()
+	q, v := s.voters, s.view
+	reason := cmp.Or(q.conflict(v, s.machine.Conflicts()), q.tooFew(v))
+	m := v.find(owner)
+	isIdle := m != nil && m.Offers[q.shards].Idle
+	switch {
+	case reason != "":
+		return reason
+	case owner == s.opts.Self && !s.machine.HasLease():
+		return fmt.Sprintf("no majority of the %d voters confirms the lease of this node", len(q.names))
+	case !isIdle:
+		return ""
+	case q.tooBlank(v) != "" && s.host.AreShared(owner):
+		return q.tooBlank(v)
+	case s.hasSeenOwner:
+		return "its owner waits for a lease, which takes up to two leases after a failure or a restart of voters"
+	}
+	wait := max(2*q.lease, shards.SettleIntervals*s.opts.ProbeInterval)
+	return fmt.Sprintf("the shards wait for their first lease, which takes about %v after the start of the voters", wait)
 }
 
 // maxNamed is the number of members that a sentence names. People read it.

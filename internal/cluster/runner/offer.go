@@ -24,7 +24,10 @@ func (s *Shards) changeOffer(change func(*Offer)) {
 		if o.Count == 0 {
 			*o = Offer{
 				Count: s.opts.Count, FewestMoves: s.opts.Method == shards.Rendezvous, Observes: true,
-				Idle: len(s.opts.Voters) > 0, Young: slices.Contains(s.opts.Voters, s.opts.Self),
+				Idle: len(s.opts.Voters) > 0, Young: s.isVoter(), Voters: s.opts.Voters,
+			}
+			if s.isVoter() {
+				o.Memory = shards.Blank
 			}
 		}
 		change(o)
@@ -36,7 +39,9 @@ func (s *Shards) announceProgress() {
 	// An interval early, so that no voter is still called young when moves
 	// begin.
 	young := time.Since(s.openedAt) < 2*s.opts.Lease-s.opts.ProbeInterval
+	v := s.host.View()
 	s.changeOffer(func(o *Offer) {
+		o.Removed = slices.DeleteFunc(slices.Clone(o.Removed), func(name string) bool { return v.find(name) != nil })
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		o.Idle, o.Young = s.isIdleLocked(), o.Young && young

@@ -57,6 +57,9 @@ type placement interface {
 	// keeper returns the member that keeps running a shard whose move to this
 	// member is held up, or nil.
 	keeper(shard int) *Member
+	// quorumObstacle says why the voters keep a shard from running on its owner, which
+	// may be "". It returns "" if they do not seem to.
+	quorumObstacle(owner string) string
 }
 
 func newRouter(o shards.Options, members roster, link routeLink, local placement, a *admission) *router {
@@ -302,11 +305,18 @@ func (r *router) redirection(ctx context.Context, key string, isHeldUp bool) *Me
 func (r *router) notAdmitted(ctx context.Context, key, query string) error {
 	owner := r.local.Owner(key)
 	if owner == nil {
-		return fmt.Errorf("%w: no member takes the shards %q: %w", ErrNotAdmitted, r.name, ctx.Err())
+		why := ""
+		if obstacle := r.local.quorumObstacle(""); obstacle != "" {
+			why = ", and " + obstacle
+		}
+		return fmt.Errorf("%w: no member takes the shards %q%s: %w", ErrNotAdmitted, r.name, why, ctx.Err())
 	}
 	member := cmp.Or(r.incumbents.of(key), owner.Name)
 	why := "where it does not run or its function is not ready for the request"
-	if r.isSilent(surveyID{member, query}) {
+	switch obstacle := r.local.quorumObstacle(member); {
+	case obstacle != "":
+		why = "but " + obstacle
+	case r.isSilent(surveyID{member, query}):
 		why = "which does not answer"
 	}
 	return fmt.Errorf("%w: shard %d of %q is assigned to %q, %s: %w", ErrNotAdmitted, r.index(key), r.name, member, why, ctx.Err())

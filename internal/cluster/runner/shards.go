@@ -29,18 +29,20 @@ type Shards struct {
 	table     atomic.Pointer[ownerTable] // nil while there are no owners
 	fence     atomic.Pointer[shards.Fence]
 
-	mu          sync.Mutex // guards the fields below; taken before the locks of the parts and the host
-	now         func() shards.Time
-	machine     *shards.Machine
-	timer       *time.Timer   // gives the machine its next Tick
-	changed     notifier      // after each input
-	view        *View         // what the machine knows; nil before its first input
-	willing     bool          // the machine knows that Run is in progress
-	outbox      []shardPacket // sent when mu is released
-	run         *run          // nil unless Run is in progress
-	fetch       *fetch        // the latest one, or nil
-	cancelFetch func()        // stops waiting for fetch
-	fencedAt    time.Time     // when the machine has last found shards to be overdue
+	mu           sync.Mutex // guards the fields below; taken before the locks of the parts and the host
+	now          func() shards.Time
+	machine      *shards.Machine
+	timer        *time.Timer   // gives the machine its next Tick
+	changed      notifier      // after each input
+	view         *View         // what the machine knows; nil before its first input
+	willing      bool          // the machine knows that Run is in progress
+	isRestored   bool          // the machine has the record of the previous process
+	hasSeenOwner bool          // some member has run these shards with a quorum
+	outbox       []shardPacket // sent when mu is released
+	run          *run          // nil unless Run is in progress
+	fetch        *fetch        // the latest one, or nil
+	cancelFetch  func()        // stops waiting for fetch
+	fencedAt     time.Time     // when the machine has last found shards to be overdue
 
 	departure departure
 	sightings sightings
@@ -51,6 +53,7 @@ type Shards struct {
 
 func (g *Group) newShards(opts shards.Options, grace time.Duration, now func() shards.Time) *Shards {
 	opts.MapsDigest = g.host.Digest
+	opts.Records = g.opts.HasDir && slices.Contains(opts.Voters, opts.Self)
 	move := usualMove(opts.ProbeInterval)
 	s := &Shards{
 		host: g.host, opts: opts, voters: voters{opts.Name, opts.Voters, opts.Lease},

@@ -57,11 +57,18 @@ func (g *Group) Receive(b []byte) error {
 	return nil
 }
 
-// Start is called once, when the node has joined the cluster. It adds a task
-// that lasts until the node is closed.
+// Start is called once, when the node has joined the cluster. It adds tasks
+// that last at most until the node is closed.
 func (s *Shards) Start(tasks *task.Group) {
 	s.step((*shards.Machine).Start)
 	tasks.Go(s.follow)
+	switch {
+	case !s.isVoter():
+	case s.host.IsIntact(s.opts.Name):
+		s.changeOffer(func(o *Offer) { o.Memory = shards.Intact })
+	default:
+		tasks.Go(s.catchUp)
+	}
 }
 
 // follow passes changes of members to the machine and reports problems, until
@@ -116,6 +123,7 @@ func (s *Shards) ended(returned shards.Set) {
 func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.mu.Lock()
 	t, wasIdle := s.now(), s.isIdleLocked()
+	s.restoreLocked(t)
 	s.updateView(t)
 	s.apply(input(s.machine, t))
 	s.admission.setSuspended(s.machine.InDoubt())
@@ -170,13 +178,20 @@ func (s *Shards) updateView(t shards.Time) {
 	if len(s.opts.Voters) == 0 && hasReturned(s.view, v, s.opts.Name, s.opts.Self) {
 		s.router.incumbents.noteReturn(mergeIntervals * s.opts.ProbeInterval)
 	}
+	s.setViewLocked(t, v, willing)
+}
+
+// setViewLocked gives the machine the members of a view, and publishes the owners.
+func (s *Shards) setViewLocked(t shards.Time, v *View, willing bool) {
 	s.view, s.willing = v, willing
 	before, members := s.machine.Assignment(), v.withShards(s.opts.Name, s.opts.Self, willing)
 	s.apply(s.machine.SetMembers(t, members))
 	s.router.reassign(before, s.machine.Assignment(), v)
 	s.table.Store(newOwnerTable(s.machine.Assignment(), v))
 	s.moves = appendMoves(s.moves, before, s.machine.Assignment())
-	s.monitor.differ = countProblem(s.opts.Count, members, s.machine.Assignment())
+	s.hasSeenOwner = s.hasSeenOwner || s.voters.areInUse(v)
+	s.monitor.differ = cmp.Or(s.voters.conflict(v, s.machine.Conflicts()),
+		countProblem(s.opts.Count, members, s.machine.Assignment()), s.voters.difference(members))
 }
 
 // apply carries out an output of the machine. s.mu is held.
@@ -206,6 +221,9 @@ func (s *Shards) apply(out *shards.Output) {
 	}
 	for _, stall := range out.Stalls {
 		s.monitor.reportStall(stall)
+	}
+	if out.Record != (shards.Record{}) {
+		go s.store(out.Record)
 	}
 	if out.Fetch != 0 {
 		s.beginFetch(out.Fetch, out.ExtendsFetch)

@@ -3,7 +3,10 @@ package runner
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // voters are the voters of the shards with one name, if they have any. The
@@ -35,6 +38,84 @@ func (q voters) tooYoung(v *View) string {
 	}
 	young := q.filter(v, func(o Offer) bool { return o.Young })
 	return fmt.Sprintf("voters count only %v after their start, and these are new: %s", 2*q.lease, someNames(young))
+}
+
+// tooBlank says which voters are missing if too few of the others have their memory, or
+// returns "".
+func (q voters) tooBlank(v *View) string {
+	present := q.present(v)
+	if !present.HaveMajority() || present.Suffice() {
+		return ""
+	}
+	blank := q.filter(v, func(o Offer) bool { return o.Memory != shards.Intact })
+	return fmt.Sprintf("the voters %s have started without their data, and these missing ones may have the only copy of confirmed writes: %s. "+
+		`Start them, or check the network to them. To give these writes up instead, remove them with Memberlist.ForceRemove or "memberlist remove"`,
+		someNames(blank), someNames(present.Awaited()))
+}
+
+// present returns what a fetch would hear if all voters that have started answered.
+func (q voters) present(v *View) shards.Testimonies {
+	removed := q.removed(v)
+	all := make(shards.Testimonies, len(q.names))
+	for i, name := range q.names {
+		all[i] = shards.Testimony{Voter: name, IsRemoved: slices.Contains(removed, name)}
+		if m := v.find(name); m != nil && !m.Starting && m.Offers[q.shards].isOpen() {
+			all[i].IsHeard, all[i].Memory = true, q.memoryOf(v, m)
+		}
+	}
+	return all
+}
+
+// removed returns the absent voters whose state any member has given up.
+func (q voters) removed(v *View) []string {
+	return slices.DeleteFunc(slices.Clone(q.names), func(name string) bool {
+		return v.find(name) != nil || !slices.ContainsFunc(v.Members, func(m Member) bool { return slices.Contains(m.Offers[q.shards].Removed, name) })
+	})
+}
+
+// haveHistory reports whether a voter knows of state from before some process.
+func (q voters) haveHistory(v *View, process uint64) bool {
+	return len(q.filter(v, func(o Offer) bool {
+		return o.isOpen() && o.Memory != shards.Blank && !slices.Contains(o.Founders, process)
+	})) > 0
+}
+
+// memoryOf returns the memory of a voter. One with which another has founded the shards
+// is intact, even before it knows that.
+func (q voters) memoryOf(v *View, m *Member) shards.Memory {
+	if len(q.filter(v, func(o Offer) bool { return slices.Contains(o.Founders, m.Process) })) > 0 {
+		return shards.Intact
+	}
+	return m.Offers[q.shards].Memory
+}
+
+// areInUse reports whether a member says that it runs shards with a quorum.
+func (q voters) areInUse(v *View) bool {
+	return len(q.names) > 0 && slices.ContainsFunc(v.Members, func(m Member) bool { return m.Offers[q.shards].isOpen() && !m.Offers[q.shards].Idle })
+}
+
+// conflict describes the first of some conflicts, or returns "".
+func (q voters) conflict(v *View, conflicts []shards.Conflict) string {
+	if len(conflicts) == 0 {
+		return ""
+	}
+	c := conflicts[0]
+	text := fmt.Sprintf("this node has the voters %q and %q has %.64q, so each list could have a majority of its own, and this node runs no shard. "+
+		"Give all members the same voters", q.names, c.Member, c.Voters)
+	if v.find(c.Member) == nil {
+		text += `. If that member is gone for good, remove it on this node with Memberlist.ForceRemove or "memberlist remove"`
+	}
+	return text
+}
+
+// difference describes a member with other voters, or returns "".
+func (q voters) difference(members []shards.Member) string {
+	for _, p := range members {
+		if len(q.names) > 0 && len(p.Voters) > 0 && !slices.Equal(q.names, p.Voters) {
+			return fmt.Sprintf("this node has the voters %q and %q has %.64q, which should last only for one deploy", q.names, p.Name, p.Voters)
+		}
+	}
+	return ""
 }
 
 // suffice reports whether n voters are a majority, or none is needed.

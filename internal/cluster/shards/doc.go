@@ -18,7 +18,7 @@
 // ask lists them both by its second report, which then does not match. So a
 // shard runs twice only if a member has removed another one that still runs it,
 // or if two groups have no participant in common. This is no consensus: there
-// is no leader, and nothing is stored.
+// is no leader, and no log.
 //
 // A shard moves in three steps. The new owner asks all participants for their
 // reports (round.go). Only when nothing else is in the way, it tells the member
@@ -39,6 +39,9 @@
 //   - A participant that is still starting may report other participants. Like
 //     an observer, it must settle afterwards (settle.go).
 //   - With voters, a member runs shards only while it has a lease (lease.go).
+//     Its writes lose to those of later owners (fence.go). The voters store the
+//     clock of the epochs (record.go), count in a fetch only with their memory
+//     (memory.go), and must be nearly the same on all members (conflict.go).
 //   - A process that wakes from a pause ends its shards (pause.go).
 //   - Epochs order the owners of a shard (epoch.go). When two groups merge, the
 //     copy of the larger one stays, with the highest epoch (notice.go).

@@ -12,7 +12,8 @@ package shards
 //     fetch begins with the round, and takes no time if no change is missing.
 //
 // A shard that still runs elsewhere needs no fetch, because its owner has all
-// changes, and transfers them.
+// changes, and transfers them. With voters, a fetch replaces a transfer that has
+// stalled.
 
 // fetchState says whether this member has the changes of failed participants.
 type fetchState uint8
@@ -42,6 +43,10 @@ func (f *fetch) noteView(hasLostOne bool) {
 		f.state = fetchPartial
 	}
 }
+
+// lacksConfirmed reports whether this member may lack writes that the voters have
+// confirmed to the sender of a report.
+func (m *Machine) lacksConfirmed(report *Message) bool { return report.Stale && m.lease.hasVoters() }
 
 // beginFetch begins a fetch if one is needed.
 func (m *Machine) beginFetch() {

@@ -51,6 +51,8 @@ type lease struct {
 	ends    map[string]time.Duration // when the confirmation of each voter ends
 	until   time.Duration            // when a majority of them has ended
 	renewAt time.Duration
+
+	hasSeenOne bool // this process has requested a lease, or was asked for one
 }
 
 func (l *lease) hasVoters() bool { return len(l.voters) > 0 }
@@ -131,7 +133,7 @@ func (m *Machine) needsVoters() bool {
 // answers to earlier Renews invalid, because the voters do not remember those.
 func (m *Machine) requestLease() {
 	l := &m.lease
-	l.state = leaseRequested
+	l.state, l.hasSeenOne = leaseRequested, true
 	l.key = hashing.Mix(l.key + 1)
 	l.renewAt = m.now
 	clear(l.ends)
@@ -154,9 +156,10 @@ func (m *Machine) renewLease() {
 	}
 	m.fence.noteRenew(m.now, m.clock)
 	for _, voter := range l.voters {
-		if voter == m.opts.Self {
+		switch {
+		case voter == m.opts.Self && m.isRecorded():
 			m.confirm(voter, m.now) // its own views always have it, so it need not remember
-		} else if m.members.find(voter) != nil {
+		case voter != m.opts.Self && m.members.find(voter) != nil:
 			renew.AlsoByStream = l.ends[voter]-m.now < l.duration/2 // two renewals are unanswered
 			m.send(voter, renew)
 		}
@@ -169,7 +172,9 @@ func (m *Machine) receiveRenew(msg *Message) {
 		sender := process{msg.From, msg.Process}
 		m.holders[sender] = max(m.holders[sender], m.now+msg.Span)
 	}
-	m.send(msg.From, Message{Kind: Confirm, Ref: msg.Ref, AlsoByStream: msg.AlsoByStream})
+	if m.isRecorded() {
+		m.send(msg.From, Message{Kind: Confirm, Ref: msg.Ref, AlsoByStream: msg.AlsoByStream})
+	}
 }
 
 // receiveConfirm extends the lease. A Ref with another key, for example that of

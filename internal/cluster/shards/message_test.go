@@ -11,7 +11,7 @@ import (
 
 // Members of different versions must understand each other.
 func TestFormat(t *testing.T) {
-	msg := Message{Report, "a", 1, 200, 2, 3, 4, time.Second, true, true, SetOf(0, 199), SetOf(0, 1, 2, 3, 4, 5, 6, 7, 9), true, 0, false, Extension{}}
+	msg := Message{Report, "a", 1, 200, 2, 3, 4, time.Second, true, true, false, SetOf(0, 199), SetOf(0, 1, 2, 3, 4, 5, 6, 7, 9), true, 0, false, Extension{}}
 	const want = "0207" + "0100000000000000" + "0200000000000000" + "0300000000000000" + "0400000000000000" +
 		"c801" + "e807" + "0161" + "040000c601" + "0901ff02000000000000"
 	if got := hex.EncodeToString(msg.Append(nil)); got != want {

@@ -92,6 +92,9 @@ func (m *Machine) advanceMove(report *Message) {
 	if m.hasJumped(m.grantOffset) { // a new round tells the participants of it
 		m.granted = m.granted.minus(ended)
 	}
+	if m.lacksConfirmed(report) && !ended.Empty() { // they are vacant in the next round
+		m.granted, m.fetch.state = m.granted.minus(ended), fetchNeeded
+	}
 	reported := min(report.Clock, m.clock.read(m.now)) // the own clock ignores one above MaxEpoch
 	for shard := range ended.All {
 		m.epochs[shard] = max(m.epochs[shard], reported)
@@ -101,6 +104,9 @@ func (m *Machine) advanceMove(report *Message) {
 
 // receiveAsk reports, and ends the shards that the sender takes over.
 func (m *Machine) receiveAsk(msg *Message) {
+	if msg.Ref != 0 { // it belongs to a round
+		m.raiseClock()
+	}
 	if r := m.transfers.recipients[msg.From]; r != nil {
 		r.digest = msg.MapsDigest
 	}

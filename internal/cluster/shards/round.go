@@ -104,6 +104,7 @@ func (m *Machine) pursueBids() {
 		return
 	}
 	if m.round == nil {
+		m.raiseClock()
 		m.round = m.newRound()
 	}
 	if m.round.shards.Overlaps(m.crashes.unproven(m.now)) && m.settled && !m.lease.hasVoters() { // they are probably vacant
@@ -186,7 +187,7 @@ func (m *Machine) isVouchedFor(r *round) bool {
 func (m *Machine) standing() Message {
 	return Message{
 		Kind: Report, From: m.opts.Self, View: m.viewHash, Bids: m.bids,
-		Settled: m.settled, Vouches: m.holders.allListed(m.now, m.participants), Span: min(m.uptime(), maxSpan),
+		Settled: m.settled, Vouches: m.isRecorded() && m.holders.allListed(m.now, m.participants), Span: min(m.uptime(), maxSpan),
 	}
 }
 
@@ -211,6 +212,9 @@ func (m *Machine) receiveReport(msg *Message) {
 	}
 	if msg.Stale {
 		m.out.Stalls = append(m.out.Stalls, Stall{msg.From, m.opts.Self})
+	}
+	if m.lacksConfirmed(msg) && m.fetch.state == fetchNeedless {
+		m.fetch.state = fetchNeeded
 	}
 	if m.round != nil {
 		delete(m.round.silent, msg.From)

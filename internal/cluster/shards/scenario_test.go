@@ -24,7 +24,8 @@ type scenario struct {
 	t      *testing.T
 	output io.Writer
 	begun  time.Duration // times are relative to this
-	hidden []string      // lines that contain one of these are left out
+	skew   time.Duration
+	hidden []string // lines that contain one of these are left out
 }
 
 // do runs a command.
@@ -33,7 +34,7 @@ func (s *scenario) do(words []string) {
 	case "shards": // their number
 		count, _ := strconv.Atoi(args[0])
 		s.world = newWorld(1, count)
-	case "voters":
+	case "voters": // of the members that start from now on
 		s.voters = args
 	case "maps": // the functions of shards write when they end
 		s.hasState = true
@@ -43,8 +44,18 @@ func (s *scenario) do(words []string) {
 		s.heal()
 	case "start":
 		for _, name := range args {
-			s.start(name, 0)
+			s.start(name, 0, func(m *member) { m.skew = s.skew })
 		}
+	case "disks": // the voters have data directories
+		s.records = make(map[string]Record)
+	case "clocks": // the error of those that start from now on
+		s.skew = s.duration(args[0])
+	case "pause":
+		s.pause(s.byName[args[0]], s.duration(args[1]))
+	case "linger": // the longest time that canceled functions need to return
+		s.linger = s.duration(args[0])
+	case "fences":
+		s.writeFences()
 	case "observer": // starts a member that does not call Run
 		s.start(args[0], 0, asObserver)
 	case "warm-up": // lets the cluster come to rest, and shows where the shards run
@@ -66,13 +77,32 @@ func (s *scenario) do(words []string) {
 	case "hide":
 		s.hidden = args
 	case "sleep":
-		d, err := time.ParseDuration(args[0])
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		s.sleep(d)
+		s.sleep(s.duration(args[0]))
 	default:
 		s.t.Fatalf("unknown command %q", command)
+	}
+}
+
+func (s *scenario) duration(word string) time.Duration {
+	d, err := time.ParseDuration(word)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return d
+}
+
+// writeFences shows whether the members with shards may write, and with which versions.
+func (s *scenario) writeFences() {
+	for _, m := range s.members {
+		fence := m.machine.Fence()
+		ahead := time.Duration(fence.Version(s.now)-s.time(new(member)).Wall) * time.Microsecond
+		switch {
+		case m.gone || fence == NoFence:
+		case s.now >= fence.Until:
+			s.write("%s may not write", m.Name)
+		default:
+			s.write("%s may write, with versions %v ahead", m.Name, ahead.Round(time.Second))
+		}
 	}
 }
 

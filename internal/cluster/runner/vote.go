@@ -1,0 +1,115 @@
+package runner
+
+// This file has what a member does as a voter, besides answering messages: it stores
+// the clock of the epochs (shards.Record), and catches up if it has started without its
+// data (shards.Memory).
+
+import (
+	"context"
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
+)
+
+func (s *Shards) isVoter() bool { return slices.Contains(s.opts.Voters, s.opts.Self) }
+
+// restoreLocked passes the stored record to the machine, as soon as the data directory
+// has been read.
+func (s *Shards) restoreLocked(t shards.Time) {
+	if !s.opts.Records || s.isRestored {
+		return
+	}
+	if record, isRead := s.host.LoadRecord(s.opts.Name); isRead {
+		s.isRestored = true
+		s.apply(s.machine.Restore(t, record))
+	}
+}
+
+// store carries out shards.Output.Record. A disk that fails does not stop the leases: it
+// is a problem of its own, and its voter confirms no writes.
+func (s *Shards) store(record shards.Record) {
+	s.host.SetRecord(s.opts.Name, record)
+	s.host.AwaitDisk(s.closing)
+	s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Stored(t, record) })
+}
+
+// Seal is called before the last write to the data directory.
+func (g *Group) Seal() {
+	for _, s := range g.opened() {
+		s.mu.Lock()
+		record, isRestored := s.machine.Seal(), s.isRestored
+		s.mu.Unlock()
+		if isRestored {
+			s.host.SetRecord(s.opts.Name, record)
+		}
+	}
+}
+
+// catchUp makes the memory of a voter intact, unless the node is closed before.
+func (s *Shards) catchUp() {
+	ctx, cancel := context.WithCancel(s.closing)
+	defer cancel()
+	go s.noteHistory(ctx)
+	if !s.awaitMajority() {
+		return
+	}
+	f := s.fetcher.newFetch(ctx)
+	if _, err := f.complete(ctx, s.host.View); err != nil {
+		return
+	}
+	v := s.host.View()
+	founders := f.founders(v)
+	s.host.NoteIntact(s.opts.Name)
+	s.changeOffer(func(o *Offer) { o.Memory, o.Founders, o.Removed = shards.Intact, founders, s.voters.removed(v) })
+}
+
+// awaitMajority waits until most voters have started. It returns false if the node is
+// closed before.
+func (s *Shards) awaitMajority() bool {
+	for v := s.host.View(); !s.voters.present(v).HaveMajority(); v = s.host.View() {
+		select {
+		case <-v.Outdated:
+		case <-s.closing.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// noteHistory announces that this voter is Behind as soon as it sees a sign of earlier
+// state. It then does not found the shards anew when the member with that state is gone.
+func (s *Shards) noteHistory(ctx context.Context) {
+	for v := s.host.View(); !s.voters.haveHistory(v, s.opts.Process); v = s.host.View() {
+		select {
+		case <-v.Outdated:
+		case <-ctx.Done():
+			return
+		}
+	}
+	s.changeOffer(func(o *Offer) {
+		if o.Memory == shards.Blank {
+			o.Memory = shards.Behind
+		}
+	})
+}
+
+// Remove gives up a member that is gone for good, and reports whether shards may have
+// waited for it.
+func (g *Group) Remove(member string) (wasAwaited bool) {
+	for _, s := range g.opened() {
+		s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
+			if m.Remove(member) {
+				wasAwaited = true
+				s.setViewLocked(t, s.view, s.willing)
+			}
+			return m.Tick(t)
+		})
+		if member != s.opts.Self && slices.Contains(s.opts.Voters, member) {
+			wasAwaited = true
+			s.changeOffer(func(o *Offer) {
+				o.Removed = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(o.Removed), member))))
+			})
+		}
+	}
+	return wasAwaited
+}

@@ -1,0 +1,63 @@
+package shards
+
+import "slices"
+
+// Leases exclude each other only if their majorities share a voter. That holds for two
+// lists of which one has a further voter, so the voters can change in steps. A member
+// whose list has a separate majority from that of another participant assigns no shards.
+// Most voters of both lists must be members for that. So misspelled names stop only the
+// member that has them.
+//
+// A partition must not end the conflict. So a participant that is gone without a drain
+// still counts, until its name returns with other voters, or it is removed.
+
+// Conflict is a participant whose voters can have a majority beside this member's.
+type Conflict struct {
+	Member string
+	Voters []string
+}
+
+// majoritiesOverlap reports whether each majority of one list shares a voter with each
+// of the other. A member without voters promises nothing, so it contradicts nobody.
+func majoritiesOverlap(a, b []string) bool {
+	if len(a) == 0 || len(b) == 0 || slices.Equal(a, b) {
+		return true
+	}
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+	return len(a)/2+1+len(b)/2+1 > len(all)
+}
+
+// updateConflicts is called when the members have changed. gone are those that this
+// member no longer lists.
+func (m *Machine) updateConflicts(gone view) {
+	m.conflicts = slices.DeleteFunc(m.conflicts, func(c Conflict) bool {
+		if p := m.members.find(c.Member); p != nil {
+			return !slices.Equal(p.Voters, c.Voters)
+		}
+		p := gone.find(c.Member)
+		return p != nil && !p.Willing
+	})
+	for _, p := range m.participants {
+		isKnown := slices.ContainsFunc(m.conflicts, func(c Conflict) bool { return c.Member == p.Name })
+		if !isKnown && !majoritiesOverlap(m.opts.Voters, p.Voters) && m.members.listsMost(m.opts.Voters) && m.members.listsMost(p.Voters) {
+			m.conflicts = append(m.conflicts, Conflict{p.Name, p.Voters})
+		}
+	}
+}
+
+// listsMost reports whether the view has a majority of some voters.
+func (v view) listsMost(voters []string) bool {
+	return len(slices.DeleteFunc(slices.Clone(voters), func(name string) bool { return v.find(name) == nil })) > len(voters)/2
+}
+
+// Conflicts returns the members that keep this one from assigning shards. The slice is
+// valid until the next input.
+func (m *Machine) Conflicts() []Conflict { return m.conflicts }
+
+// Remove records that a member which is not listed is gone for good, and reports whether
+// it was in conflict. That takes effect with the next call of SetMembers.
+func (m *Machine) Remove(name string) (wasInConflict bool) {
+	before := len(m.conflicts)
+	m.conflicts = slices.DeleteFunc(m.conflicts, func(c Conflict) bool { return c.Member == name && m.members.find(name) == nil })
+	return len(m.conflicts) < before
+}

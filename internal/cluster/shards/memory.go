@@ -1,0 +1,73 @@
+package shards
+
+import "slices"
+
+// A confirmed write is at a majority of the voters. But a voter that restarts without
+// its data forgets what it has confirmed. So a fetch (fetch.go) is complete only if it
+// has heard a majority, and one of these holds:
+//
+//   - The voters with intact memory among them share one with each majority.
+//   - It has heard all voters but the removed ones, so no other has anything.
+//   - None of them knows of an earlier state. They are the founders of the shards. A
+//     majority that has lost its memory at once looks the same.
+//
+// A voter's memory is intact once it has completed a fetch itself.
+
+// Memory says whether a voter has all that its previous processes have confirmed.
+type Memory uint8
+
+// The states of a voter's memory. Members announce these numbers.
+const (
+	Intact Memory = iota // it has; also assumed of 0.17.0, which announces none
+	Blank                // it may not, and it knows of no voter that has
+	Behind               // it may not, and has seen a voter that is Intact or Behind
+)
+
+// Testimony is what a fetch has heard of one voter.
+type Testimony struct {
+	Voter     string
+	IsHeard   bool   // its entries have arrived
+	Memory    Memory // when it was asked
+	IsRemoved bool   // an operator has given up its state
+}
+
+// Testimonies has one element for each voter.
+type Testimonies []Testimony
+
+func (ts Testimonies) count(f func(Testimony) bool) (n int) {
+	for _, t := range ts {
+		if f(t) {
+			n++
+		}
+	}
+	return n
+}
+
+// Suffice reports whether a fetch is complete.
+func (ts Testimonies) Suffice() bool {
+	return len(ts) == 0 || ts.HaveMajority() && (ts.areIntact() || len(ts.Awaited()) == 0 || ts.AreOfFounders())
+}
+
+// HaveMajority reports whether most voters are heard.
+func (ts Testimonies) HaveMajority() bool {
+	return ts.count(func(t Testimony) bool { return t.IsHeard }) > len(ts)/2
+}
+
+func (ts Testimonies) areIntact() bool {
+	return ts.count(func(t Testimony) bool { return !t.IsHeard || t.Memory != Intact }) <= len(ts)/2
+}
+
+// AreOfFounders reports whether all voters that are heard are Blank.
+func (ts Testimonies) AreOfFounders() bool {
+	return !slices.ContainsFunc(ts, func(t Testimony) bool { return t.IsHeard && t.Memory != Blank })
+}
+
+// Awaited returns the voters that are neither heard nor removed.
+func (ts Testimonies) Awaited() (names []string) {
+	for _, t := range ts {
+		if !t.IsHeard && !t.IsRemoved {
+			names = append(names, t.Voter)
+		}
+	}
+	return names
+}
