@@ -14,8 +14,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"path"
-	"slices"
 	"strings"
 	"sync"
 
@@ -50,6 +48,11 @@ const maxExamined = 16
 //	/ready             200 if the node is ready, else 503, see Memberlist.WaitReady
 //
 // A node of package cluster is ready only while it serves: see cluster.Member.
+//
+// /ready and /metrics may be opened to callers who must not see the rest. A path
+// that begins with one of them serves no other route, whatever its query is. To
+// mount the whole page below such a path, use an http.ServeMux pattern that ends
+// with a slash, or http.StripPrefix.
 //
 // The handler works at any path, with or without a slash at the end, with
 // http.StripPrefix, and behind a proxy that changes the path. The plain table
@@ -94,7 +97,12 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the status page is read-only", http.StatusMethodNotAllowed)
 		return
 	}
-	switch h.route(r) {
+	route := h.route(r)
+	if err := checkOpenRoutes(r, route); err != nil {
+		http.Error(w, "not found: "+err.Error(), http.StatusNotFound)
+		return
+	}
+	switch route {
 	case "":
 		h.servePage(w, r)
 	case "json":
@@ -111,58 +119,6 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		http.Error(w, "not found: there are only /, /json, /explain?member=NAME, /compare, /metrics and /ready", http.StatusNotFound)
 	}
-}
-
-// route returns the requested path below the path at which the handler is
-// mounted, such as "json", or "" for the page. The page itself sends all
-// requests to its own address, with the route as the parameter "get". So it
-// does not depend on what a proxy or http.StripPrefix does with the path.
-func (h *handler) route(r *http.Request) string {
-	if get := r.URL.Query().Get("get"); get != "" {
-		return get
-	}
-	below, known := belowPattern(r.Pattern, strings.Trim(r.URL.Path, "/"))
-	last := path.Base(r.URL.Path)
-	switch isFolder := strings.HasSuffix(r.URL.Path, "/"); {
-	case slices.Contains(routes, last) && (below != "" || !isFolder): // also if the handler is mounted at exactly "/ready"
-		return last
-	case acceptsHTML(r) && (isFolder || !known), isFolder && !known && !h.isRoot(r):
-		return "" // another router or a proxy may have removed or added parts of the path
-	}
-	return below
-}
-
-// isRoot reports whether the server passes all requests directly to h, without a
-// router that may have changed the path.
-func (h *handler) isRoot(r *http.Request) bool {
-	server, _ := r.Context().Value(http.ServerContextKey).(*http.Server)
-	return server != nil && server.Handler == http.Handler(h)
-}
-
-// routes are the paths below that of the page.
-var routes = []string{"json", "explain", "compare", "metrics", "ready"}
-
-// belowPattern returns the part of a path below the pattern of an
-// http.ServeMux, such as "GET /nodes/{name}/". known is false if the path does
-// not match the pattern, or if the pattern matches all paths. The result is
-// then the whole path.
-func belowPattern(pattern, requested string) (below string, known bool) {
-	_, mount, _ := strings.Cut(pattern, "/") // without the method and the host
-	if strings.HasSuffix(mount, "...}") {    // such as "nodes/{path...}", which matches the same paths as "nodes/"
-		mount = mount[:strings.LastIndexByte(mount, '/')+1]
-	}
-	if mount = strings.Trim(mount, "/"); mount == "" {
-		return requested, false
-	}
-	below = requested
-	for segment := range strings.SplitSeq(mount, "/") {
-		var got string
-		got, below, _ = strings.Cut(below, "/")
-		if got != segment && !strings.HasPrefix(segment, "{") {
-			return requested, false
-		}
-	}
-	return below, true
 }
 
 // acceptsHTML reports whether the client is a browser.
