@@ -30,6 +30,7 @@ type member struct {
 	Check  string         `json:"check,omitempty"` // why the check of an unhealthy member fails
 	labels
 
+	node    *memberlist.Node
 	mayFail bool // it has failed, or has just returned
 }
 
@@ -84,7 +85,7 @@ func newMember(row *memberlist.MemberStatus, node *cluster.Node) member {
 	m := member{
 		Name: n.Name, Addr: n.Address(), State: n.State.String(), Since: row.Since, Meta: text.Meta(n.Meta),
 		RTT: row.RTT.Microseconds(), Distance: row.Distance.Microseconds(),
-		Cause: row.Cause, Code: row.CauseCode, Zone: row.Zone,
+		Cause: row.Cause, Code: row.CauseCode, Zone: row.Zone, node: n,
 		mayFail: n.State != memberlist.StateLeft && (n.State != memberlist.StateAlive || time.Since(row.Since) < unstable),
 	}
 	if m.Meta != string(n.Meta) {

@@ -357,21 +357,26 @@ function render() {
   stat(1, "Round trip", ms(d.rtt), "median", s.rtt, ms);
   stat(2, "Packets", short(last(s.packets)), "per second", s.packets, short);
   stat(3, "Dropped", short(d.dropped), "in total", s.drops, n => short(n) + " in 10 s");
-  members(d); groupings(d); map(d); history(d); backlog(d.stats.Queued || {}); store(d.store); sections(d);
+  members(d); comparison(d); groupings(d); map(d); history(d); backlog(d.stats.Queued || {}); store(d.store); sections(d);
   arrange($("shards"), (d.shards || []).map(shardCard));
   shardCards.next();
 }
 
-// request returns the response to a request to the address of this page. A proxy
-// may have added a prefix to it, and may need its parameters. The address is
-// absolute, because fetch refuses one that inherits a password from the page
-// (Fetch Standard, constructor of Request). Fetch has no timeout of its own.
-async function request(parameters) {
+// locate returns the address of this page with further parameters. A proxy may have
+// added a prefix to it, and may need its parameters. The address is absolute,
+// because fetch refuses one that inherits a password from the page (Fetch
+// Standard, constructor of Request).
+function locate(parameters) {
   const url = new URL(location.origin + location.pathname + location.search);
   for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
+  return url;
+}
+
+// request returns the response to a request. Fetch has no timeout of its own.
+async function request(parameters) {
   let r, body;
   try {
-    r = await fetch(url, {signal: AbortSignal.timeout(30000)});
+    r = await fetch(locate(parameters), {signal: AbortSignal.timeout(30000)});
     body = await r.text();
   } catch { throw new Error(noAnswer); }
   if (!r.ok) throw new Error(`The server answered: ${r.status} ${r.statusText}. ${body.startsWith("<") ? "" : body.slice(0, 300)}`);
@@ -398,17 +403,34 @@ async function details(name) {
   if ($("d-name").textContent === name) text($("d-text"), answer.trim());
 }
 
+// The answer to "Do they agree?" is shown with its age, and only until this node
+// sees other members than when it asked.
+let question = null;
+const membership = d => d.members.filter(m => m.state === "alive" || m.state === "suspect").map(m => m.name).join("\0");
+function comparison(d) {
+  if (question && question.members !== membership(d)) {
+    question = null;
+    text($("views"), "The members have changed since you asked. Ask again.");
+  }
+  text($("asked"), question ? `Asked at ${when(question.time)}.` : "");
+}
+
+function comparisonLines({groups, silent}) {
+  const lines = [], few = a => a.length > 5 ? a.slice(0, 4).join(", ") + ` and ${a.length - 4} more` : list(a);
+  if (groups.length === 1 && groups[0].members.length === 1) lines.push("No other member has answered.");
+  else if (groups.length === 1) lines.push(`Yes: ${plural(groups[0].members.length, "member")} answered, and all see the same ${groups[0].alive} members.`);
+  else for (const g of groups) lines.push(`${few(g.members)} see${g.members.length > 1 ? "" : "s"} ${plural(g.alive, "member")}` + (g.missing ? `, but not ${few(g.missing)}` : "") + (g.extra ? `, and also ${few(g.extra)}` : "") + ".");
+  if (silent) lines.push(`No answer from ${few(silent)}.`);
+  return lines;
+}
+
 $("compare").onclick = async () => {
-  $("views").hidden = false; text($("views"), "Asking the other members …");
-  try {
-    const {groups, silent} = parse(await request({get: "compare"})), lines = [];
-    const few = a => a.length > 5 ? a.slice(0, 4).join(", ") + ` and ${a.length - 4} more` : list(a);
-    if (groups.length === 1 && groups[0].members.length === 1) lines.push("No other member has answered.");
-    else if (groups.length === 1) lines.push(`Yes: ${plural(groups[0].members.length, "member")} answered, and all see the same ${groups[0].alive} members.`);
-    else for (const g of groups) lines.push(`${few(g.members)} see${g.members.length > 1 ? "" : "s"} ${plural(g.alive, "member")}` + (g.missing ? `, but not ${few(g.missing)}` : "") + (g.extra ? `, and also ${few(g.extra)}` : "") + ".");
-    if (silent) lines.push(`No answer from ${few(silent)}.`);
-    $("views").replaceChildren(...lines.map(l => el("div", "", l)));
-  } catch (e) { text($("views"), e.message); }
+  if (!data) return;
+  const asked = question = {time: data.time, members: membership(data)};
+  $("comparison").hidden = false; text($("views"), "Asking the other members …"); comparison(data);
+  let lines;
+  try { lines = comparisonLines(parse(await request({get: "compare"}))); } catch (e) { lines = [e.message]; }
+  if (question === asked) $("views").replaceChildren(...lines.map(l => el("div", "", l)));
 };
 
 // showStale says why the page is out of date, and takes the colors out of it.
@@ -447,5 +469,6 @@ for (const th of document.querySelectorAll("th[data-key]")) th.firstChild.onclic
   for (const o of document.querySelectorAll("th[data-key]")) mark(o, sort, o.dataset.key);
   if (data) members(data);
 };
+for (const get of ["json", "metrics"]) $(get).href = locate({get});
 addEventListener("keydown", e => { if (e.key === "/" && !/INPUT|SELECT/.test(document.activeElement.tagName) && !$("details").open) { e.preventDefault(); $("filter").focus(); } });
 update();

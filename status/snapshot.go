@@ -78,11 +78,7 @@ func (h *handler) snapshot() *snapshot {
 	}
 	s.Dropped, s.Stats = dropped(&stats), namedStats{stats, s.Counts}
 	s.Members = h.members.read()
-	for _, m := range s.Members {
-		if m.mayFail && m.Cause == "" {
-			h.findCause(m.Name)
-		}
-	}
+	h.examiner.examine(s.Members)
 	for _, p := range h.list.Problems() {
 		s.Problems = append(s.Problems, problem(p))
 	}
@@ -91,19 +87,6 @@ func (h *handler) snapshot() *snapshot {
 		s.History = append(s.History, entry{e.Time, e.Member, e.Kind.String(), strings.TrimPrefix(e.String(), e.Member+" ")})
 	}
 	return s
-}
-
-// findCause starts to look for the cause of a member's failure, unless many
-// others are being examined. The result is in the next snapshot.
-func (h *handler) findCause(member string) {
-	select {
-	case h.examined <- struct{}{}:
-		go func() {
-			defer func() { <-h.examined }()
-			h.list.Explain(member)
-		}()
-	default:
-	}
 }
 
 // writeTable writes the members as a table for terminals.

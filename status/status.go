@@ -28,15 +28,10 @@ type handler struct {
 	sections *sections
 	samples  *sampler
 	members  *memberTable
+	examiner *examiner
 
-	comparing sync.Mutex    // held while other members are asked
-	examined  chan struct{} // has an element for each failed member whose cause is being looked for
+	comparing sync.Mutex // held while other members are asked
 }
-
-// maxExamined is the maximum number of members whose cause of failure is being
-// looked for. Each one causes a TCP connection. If hundreds fail at once, they
-// usually share a cause, and the others follow in later snapshots.
-const maxExamined = 16
 
 // Handler returns a handler that serves, below the path at which it is mounted:
 //
@@ -70,6 +65,7 @@ const maxExamined = 16
 // tags take precedence, then metadata, then the zone. These filters select members:
 //
 //	web                 with this text in name, address, state, status, zone, tags or metadata
+//	web-1               only with this name or IP address, if a member has it
 //	role=web            with this whole value; quote one with spaces
 //	place.rack=7        with the metadata {"place": {"rack": 7}}
 //	role=               with any role
@@ -81,7 +77,7 @@ func Handler(list *memberlist.Memberlist, sections ...Section) http.Handler {
 	members := &memberTable{list: list}
 	return &handler{
 		list: list, sections: newSections(sections), members: members, samples: startSampler(list, members),
-		examined: make(chan struct{}, maxExamined),
+		examiner: newExaminer(list),
 	}
 }
 

@@ -50,8 +50,9 @@ function addTags(m) {
 
 // matcher returns the test for the text of a filter. A member must match all its
 // parts: role=web is exactly this tag, role= any role, !role none, and a word is a
-// part of its name, address, state, status, zone, tags or metadata. Case matters
-// only if a member has a tag exactly as it was typed.
+// part of its name, address, state, status, zone, tags or metadata. A word that is a
+// member's whole name or IP address selects only by that, so node1 is not node10.
+// Case matters only if a member has a tag exactly as it was typed.
 function matcher(filter, members) {
   const tests = [], lower = s => s.toLowerCase();
   const has = k => members.some(m => m.pairs.has(k)) ? m => m.pairs.has(k) : m => [...m.pairs.keys()].map(lower).includes(lower(k));
@@ -67,7 +68,11 @@ function matcher(filter, members) {
     return " ";
   }).split(/[\s,;&]+/).filter(Boolean).map(lower);
   const described = m => lower([m.name, m.addr, m.state, m.status, m.zone, m.text, ...[...metaPairs(m.text), ...Object.entries(m.tags || {})].map(p => p.join("="))].join(" "));
-  return m => tests.every(test => test(m)) && words.every(word => described(m).includes(word));
+  for (const word of words) {
+    const named = m => lower(m.name) === word || m.addr?.replace(/^\[|\]?:\d+$/g, "") === word;
+    tests.push(members.some(named) ? named : m => described(m).includes(word));
+  }
+  return m => tests.every(test => test(m));
 }
 
 // common describes the tags that several failed members share, unless all living

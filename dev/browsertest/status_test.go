@@ -107,9 +107,11 @@ func TestPageInBrowser(t *testing.T) {
 
 	b.eval("document.querySelector('#compare').click()")
 	b.await("document.querySelector('#views').textContent === 'Yes: 3 members answered, and all see the same 3 members.'")
+	b.awaitText("#asked", " s ago.")
 
 	nodes[1].Shutdown()
 	b.await("document.querySelector('#members .dot.dead')")
+	b.await("$('comparison').textContent === 'The members have changed since you asked. Ask again.'")
 	b.await("document.querySelector('#summary').textContent === '2 of 3 members are alive. web-2 has failed.'")
 	b.await("document.querySelector('#problems').textContent.includes('web-2 failed. Probable cause: the process has ended.')")
 	b.wantNoErrors()
@@ -297,6 +299,21 @@ func TestFilterSyntax(t *testing.T) {
 	} {
 		if got := b.eval(fmt.Sprintf("(all => all.filter(matcher(%q, all)).map(m => m.name).join())(%s)", filter, members)); got != want {
 			t.Errorf("the filter %q selects %q, want %q", filter, got, want)
+		}
+	}
+	b.wantNoErrors()
+}
+
+// A whole name or IP address selects one member, although it is a part of others.
+func TestFilterSinglesOutMember(t *testing.T) {
+	t.Parallel()
+	b := open(t, "about:blank")
+	openInvented(t, b, status.Handler(startWith(t, "")[0]), 16)
+	for filter, want := range map[string]string{
+		"web-1": "web-1", "WEB-1 ": "web-1", "10.0.0.1": "web-1", "web-1 zone=b": "", "eb-1 zone=b": "web-11,web-14",
+	} {
+		if got := b.eval(fmt.Sprintf("($('filter').value = %q, $('filter').oninput(), %s)", filter, namesInTable)); got != want {
+			t.Errorf("the filter %q shows %q, want %q", filter, got, want)
 		}
 	}
 	b.wantNoErrors()

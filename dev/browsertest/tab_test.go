@@ -141,6 +141,20 @@ func (b *tab) awaitText(selector, text string) {
 	b.await(fmt.Sprintf("document.querySelector(%q).textContent.includes(%q)", selector, text))
 }
 
+// awaitCount waits until a number of elements match a selector.
+func (b *tab) awaitCount(selector string, want int) {
+	b.t.Helper()
+	b.await(fmt.Sprintf("document.querySelectorAll(%q).length === %d", selector, want))
+}
+
+// click waits until an element is enabled, and clicks it. It does not use the
+// mouse, because the element may be moving.
+func (b *tab) click(selector string) {
+	b.t.Helper()
+	b.awaitCount(selector+":not([hidden], :disabled, [inert] *)", 1)
+	b.eval(fmt.Sprintf("document.querySelector(%q).dispatchEvent(new MouseEvent('click'))", selector))
+}
+
 // wantNoErrors checks that no page has written an error to the console, thrown an
 // exception, or violated its Content-Security-Policy.
 func (b *tab) wantNoErrors() {
