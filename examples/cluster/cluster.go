@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/memberlist/memberlist"
 )
 
 // cluster contains all nodes that were ever started; node1 is the first.
@@ -41,21 +39,19 @@ func (c *cluster) run(cmd command) (event string, err error) {
 		}
 		return n.name + " wrote " + cmd.color, nil
 	case "kill":
-		err = n.kill()
+		err = c.kill(n)
 	case "unplug":
-		err = c.unplug(n, side(-cmd.nodes[0]))
-		if err != nil {
+		if err := c.measure(n, func() error { return c.unplug(n, side(-cmd.nodes[0])) }); err != nil {
 			return "", err
 		}
 	case "pause":
-		err = n.pause()
+		err = c.measure(n, n.pause)
 	case "continue":
 		err = n.resume()
 	case "leave":
-		err = n.leave()
-		n.leftDuringPartition = c.partitioned()
+		err = c.measure(n, n.leave)
 	default: // restart
-		if err = n.start(c.reachable(n)); n.status != running {
+		if err = n.start(c.reachable(n), c.addresses(n)); n.status != running {
 			return "", err
 		}
 	}
@@ -65,12 +61,26 @@ func (c *cluster) run(cmd command) (event string, err error) {
 // add starts another node. It returns the same results as run.
 func (c *cluster) add() (event string, err error) {
 	n := &node{name: fmt.Sprintf("node%d", len(c.nodes)+1), net: c.net}
-	err = n.start(c.reachable(n))
+	err = n.start(c.reachable(n), c.addresses(n))
 	if n.status != running {
 		return "", err
 	}
 	c.nodes = append(c.nodes, n)
 	return n.name + " " + n.action, err
+}
+
+// kill ends the process of a node. If it was paused, the others look for the cause
+// again, as they do for their status pages.
+func (c *cluster) kill(n *node) error {
+	if n.status != paused {
+		return c.measure(n, n.kill)
+	}
+	err := n.kill()
+	for _, observer := range c.with(running) {
+		list := observer.list
+		observer.background.Go(func() { list.Explain(n.name) })
+	}
+	return err
 }
 
 // partition disconnects some nodes from all others. It replaces an earlier
@@ -89,6 +99,7 @@ func (c *cluster) partition(numbers []int) (event string, err error) {
 	var cutOff, others []string
 	for i, n := range c.nodes {
 		n.setAction("was disconnected")
+		n.detection = nil // a paused node on the other side fails like one without a cable
 		if chosen[i] {
 			n.side, cutOff = otherSide, append(cutOff, n.name)
 		} else {
@@ -138,6 +149,12 @@ func (c *cluster) heal() (event string, err error) {
 // partitioned reports whether there is a partition.
 func (c *cluster) partitioned() bool {
 	return slices.ContainsFunc(c.nodes, (*node).cutOff)
+}
+
+// isSplit reports whether some running nodes cannot reach each other.
+func (c *cluster) isSplit() bool {
+	nodes := c.with(running)
+	return slices.ContainsFunc(nodes, func(n *node) bool { return n.side != nodes[0].side })
 }
 
 // find returns the node of a command that applies to a single node. It returns
@@ -191,43 +208,19 @@ func (c *cluster) reachable(joining *node) (addrs []string) {
 	return addrs
 }
 
-// memberTables contains the member table of each node. If t is a memberTables,
-// t[i] belongs to cluster.nodes[i], and is nil if this node does not run.
-// t[i][name] is the state of a member, or "" if the member is not in the table.
-type memberTables []map[string]string
-
-// memberTables reads the member tables of all nodes.
-func (c *cluster) memberTables() memberTables {
-	tables := make(memberTables, len(c.nodes))
-	for i, n := range c.nodes {
-		if n.list == nil {
-			continue
-		}
-		tables[i] = make(map[string]string)
-		for _, gone := range n.list.Departed() { // dead or left
-			tables[i][gone.Node.Name] = gone.Node.State.String()
-		}
-		for _, member := range n.list.Members() { // alive or suspected
-			tables[i][member.Name] = member.State.String()
+// addresses returns the addresses of all nodes but one, running or not.
+func (c *cluster) addresses(except *node) (addrs []string) {
+	for _, n := range c.nodes {
+		if n != except {
+			addrs = append(addrs, n.address())
 		}
 	}
-	return tables
+	return addrs
 }
 
-// causeOfFailure returns the code of the cause that a running node gives for the
-// failure of subject, or "".
-func (c *cluster) causeOfFailure(subject *node) string {
-	for _, n := range c.nodes {
-		if n.status != running || n.cutOff() {
-			continue
-		}
-		for _, m := range n.list.MemberTable() {
-			if m.Node.Name == subject.name && m.Node.State == memberlist.StateDead {
-				return m.CauseCode
-			}
-		}
-	}
-	return ""
+// with returns the nodes that have a status.
+func (c *cluster) with(s status) []*node {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n.status != s })
 }
 
 // close stops all running nodes. They do not leave the cluster first.
@@ -238,6 +231,6 @@ func (c *cluster) close() {
 		}
 	}
 	for _, n := range c.nodes {
-		n.closing.Wait()
+		n.background.Wait()
 	}
 }

@@ -1,7 +1,7 @@
 // Cluster runs several nodes in one process, on an in-memory network. It shows
 // in which state each node sees the others, and how 16 shards move between them,
-// while you kill processes, stall them, and pull cables. A shard is a piece of
-// work that should run on exactly one node.
+// while you kill processes, stall them, pull cables and partition the network. A
+// shard is a piece of work that should run on exactly one node.
 //
 //	go run ./examples/cluster -http 127.0.0.1:8080    a picture in the browser
 //	go run ./examples/cluster                 a live table; type a command and Enter
@@ -12,7 +12,8 @@
 // The last script shows three failures. The nodes have a Config.HostTimeout of
 // 1 s. So they know of a crash immediately, and of a pulled cable after a second,
 // while they tolerate a stalled process for five seconds. The unplugged node
-// itself needs half a minute to declare all others dead.
+// itself needs half a minute to declare all others dead. So the times count only
+// the nodes that could reach the failed node, and keep running.
 //
 // The page in the browser draws the nodes with their packets, their shards and a
 // shared color. It has buttons for the commands, and links to the status pages
@@ -85,6 +86,9 @@ func main() {
 
 // run runs the program. The parameters are the values of the flags.
 func run(size int, limit time.Duration, script, addr string) error {
+	if size < 1 {
+		return fmt.Errorf("-n %d: the cluster needs at least one node", size)
+	}
 	live := isTerminal(os.Stdout)
 	if script == "" && addr == "" && (limit > 0 || !live) { // probably no user types commands
 		script = fmt.Sprintf("agreed kill %d", size)
@@ -188,20 +192,25 @@ func (s *app) run(ctx context.Context, size int) error {
 
 // update reads the member tables of the nodes and reports changes.
 func (s *app) update() {
-	tables := s.cluster.memberTables()
-	for _, line := range s.watch.stateChanges(&s.cluster, tables) {
-		s.log("%s", line)
+	c := &s.cluster
+	var lines []string
+	for _, n := range c.nodes {
+		lines = append(lines, n.finishLeave())
 	}
-	for _, line := range s.watch.newAgreements(&s.cluster, tables) {
-		s.log("%s", line)
-	}
-	for _, line := range s.shards.update(s.cluster.placement()) {
-		s.log("%s", line)
+	tables := c.memberTables()
+	lines = append(lines, s.watch.stateChanges(c, tables)...)
+	lines = append(lines, s.watch.finishDetections(c, tables)...)
+	lines = append(lines, s.watch.newAgreement(c, tables))
+	lines = append(lines, s.shards.update(c.placement())...)
+	for _, line := range lines {
+		if line != "" {
+			s.log("%s", line)
+		}
 	}
 	if !s.screen.live && time.Since(s.printed) >= progressInterval {
 		s.print(s.progress())
 	}
-	s.screen.draw(&s.cluster, tables, s.progress())
+	s.screen.draw(c, tables, s.progress())
 }
 
 // progress describes how long the program will still run.

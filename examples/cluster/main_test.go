@@ -121,7 +121,7 @@ func TestShardsMove(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	wantLines(t, output, ` shards .* start on node3$`, ` node3 left$`, ` moves? from node3 to node[12]$`,
+	wantLines(t, output, ` shards .* start on node3$`, ` node3 began to leave$`, ` moves? from node3 to node[12]$`,
 		` shards .* run twice, on node1 and node2$`, ` the partition has ended$`, ` shards .* run only on node1$`,
 		` node1 was killed$`, ` shards .* move from node1 to node2$`)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	shared "github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 	statuspage "github.com/memberlist/memberlist/status"
 )
 
@@ -21,6 +21,7 @@ const (
 	running status = "running"
 	paused  status = "paused"
 	killed  status = "killed"
+	leaving status = "leaving"
 	left    status = "left"
 )
 
@@ -66,15 +67,15 @@ type node struct {
 	net    *network
 	side   side // nodes reach each other if their sides are equal
 
-	closing sync.WaitGroup // of the processes that were stopped
+	background sync.WaitGroup // of the goroutines that end with a process
+	closed     chan error     // gets the result of the latest leave
 
 	action    string    // the latest event of this node, such as "was killed"
 	since     time.Time // time of the latest event
 	wantState string    // the state in which the other nodes should see this node eventually
 	seenByAll bool      // since the latest event, all other nodes have seen this node in wantState
-	// leftDuringPartition means that the node left during a partition. Nodes on
-	// the other side then see it as dead.
-	leftDuringPartition bool
+
+	detection *detection // of the latest event; nil if none is measured
 }
 
 func (n *node) address() string { return n.net.Addr(n.name) }
@@ -93,8 +94,11 @@ func (n *node) condition() string {
 
 // predicate returns the condition as the rest of a sentence about the node.
 func (n *node) predicate() string {
-	if n.status == left {
+	switch n.status {
+	case left:
 		return "has left"
+	case killed:
+		return wasKilled
 	}
 	return "is " + n.condition()
 }
@@ -104,19 +108,20 @@ func (n *node) predicate() string {
 // node eventually.
 func (n *node) setStatus(s status, action, wantState string) {
 	n.status, n.action, n.wantState = s, action, wantState
-	n.since, n.seenByAll, n.leftDuringPartition = time.Now(), false, false
+	n.since, n.seenByAll, n.detection = time.Now(), false, nil
 }
 
 // setAction records that the node was disconnected or connected again. If the
 // node does not run, it does nothing.
 func (n *node) setAction(action string) {
 	if n.status == running {
-		n.action, n.since, n.seenByAll = action, time.Now(), false
+		n.setStatus(running, action, n.wantState)
 	}
 }
 
-// start starts the node and joins the nodes at the given addresses.
-func (n *node) start(addrs []string) error {
+// start starts the node, and joins the nodes that are reachable now. It keeps
+// looking for the seeds, because those may be paused or cut off.
+func (n *node) start(reachable, seeds []string) error {
 	n.net.Resume(n.name) // it may have been killed during a pause
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport = n.name, n.net.attach(n.name)
@@ -134,7 +139,10 @@ func (n *node) start(addrs []string) error {
 	n.list = n.shared.Memberlist()
 	n.page = statuspage.Handler(n.list, statuspage.SharedData(n.shared)...)
 	n.setStatus(running, "started at "+n.address(), memberlist.StateAlive.String())
-	if _, err := n.list.Join(addrs); err != nil {
+	list := n.list
+	_, err := list.Join(reachable)
+	n.background.Go(func() { _ = discover.Run(context.Background(), list, discover.Static(seeds...)) })
+	if err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}
 	return nil
@@ -159,13 +167,33 @@ func (n *node) kill() error {
 	return n.stop()
 }
 
-// leave makes the node hand its shards over and leave the cluster.
+// leave makes the node hand its shards over and leave the cluster. That takes
+// seconds if another node does not answer, so it runs in the background.
 func (n *node) leave() error {
-	n.setStatus(left, "left", memberlist.StateLeft.String())
-	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
-	defer cancel()
-	_ = n.shared.Drain(ctx) // fails until a failure of another node is detected; Close ends the shards then
-	return errors.Join(n.shared.Close(), n.stop())
+	n.setStatus(leaving, "began to leave", memberlist.StateLeft.String())
+	node, closed := n.shared, make(chan error, 1)
+	n.closed = closed
+	n.background.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+		defer cancel()
+		_ = node.Drain(ctx) // fails until a failure of another node is detected; Close ends the shards then
+		closed <- node.Close()
+	})
+	return nil
+}
+
+// finishLeave returns a line if the node's leave has ended, and otherwise "".
+func (n *node) finishLeave() string {
+	select {
+	case err := <-n.closed:
+		n.status, n.list, n.shared = left, nil, nil
+		if err != nil {
+			return fmt.Sprintf("%s left with an error: %v", n.name, err)
+		}
+		return n.name + " left"
+	default:
+		return ""
+	}
 }
 
 // pause stalls the process until resume. Its host still accepts connections.
@@ -186,7 +214,7 @@ func (n *node) resume() error {
 func (n *node) stop() error {
 	err, node := n.list.Shutdown(), n.shared
 	n.list, n.shared = nil, nil
-	n.closing.Go(func() { _ = node.Close() }) // it tries to reach the others for a moment
+	n.background.Go(func() { _ = node.Close() }) // it tries to reach the others for a moment
 	if err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}

@@ -89,7 +89,7 @@ func table(c *cluster, tables memberTables) []string {
 		fmt.Fprintf(&head, "%-8s", n.name)
 	}
 	rows := []string{head.String() + "shards"}
-	for i, observer := range c.nodes {
+	for _, observer := range c.nodes {
 		rtt := "-"
 		if d := c.net.rtt(observer.name); observer.status == running && d > 0 {
 			rtt = fmt.Sprintf("%.2fms", d.Seconds()*1000)
@@ -97,7 +97,7 @@ func table(c *cluster, tables memberTables) []string {
 		var row strings.Builder
 		fmt.Fprintf(&row, "%-7s%-16s%-9s%-8s", observer.name, observer.address(), observer.condition(), rtt)
 		for _, subject := range c.nodes {
-			row.WriteString(cell(tables[i] != nil, tables[i][subject.name]))
+			row.WriteString(cell(tables[observer] != nil, tables.state(observer, subject)))
 		}
 		rows = append(rows, row.String()+strings.Trim(fmt.Sprint(observer.shards()), "[]"))
 	}

@@ -15,7 +15,7 @@ type placement [numShards][]string
 
 // shards returns the shards that run on the node. One that is paused does no work.
 func (n *node) shards() (indexes []int) {
-	if n.status == running {
+	if n.status == running || n.status == leaving {
 		for _, shard := range n.shared.InspectShards()[0].Running {
 			indexes = append(indexes, shard.Index)
 		}
@@ -63,7 +63,9 @@ type change struct{ verb, where string }
 // describeChange describes that a shard runs on other nodes than before.
 func describeChange(before, now []string) change {
 	switch {
-	case len(now) > 1:
+	case len(now) > 2:
+		return change{"run", fmt.Sprintf("%d times, on %s", len(now), enumerate(now))}
+	case len(now) == 2:
 		return change{"run", "twice, on " + enumerate(now)}
 	case len(before) == 0:
 		return change{"start", "on " + now[0]}

@@ -36,15 +36,9 @@ func (w *watch) stateChanges(c *cluster, now memberTables) (lines []string) {
 		// observers contains the names of the nodes that see subject in a new
 		// state. The key is this state.
 		observers := make(map[string][]string)
-		for i, observer := range c.nodes {
-			if now[i] == nil || observer == subject {
-				continue
-			}
-			was, is := "", now[i][subject.name]
-			if i < len(before) { // not a new observer
-				was = before[i][subject.name]
-			}
-			if was != is {
+		for _, observer := range c.nodes {
+			is := now.state(observer, subject)
+			if now[observer] != nil && observer != subject && is != before.state(observer, subject) {
 				observers[is] = append(observers[is], observer.name)
 			}
 		}
@@ -84,9 +78,9 @@ func enumerate(names []string) string {
 func (c *cluster) describe(tables memberTables) (lines []string) {
 	for _, subject := range c.nodes {
 		observers := make(map[string][]string) // by the state in which they see subject
-		for i, observer := range c.nodes {
-			if observer != subject && i < len(tables) && tables[i] != nil {
-				state := tables[i][subject.name]
+		for _, observer := range c.nodes {
+			if observer != subject && tables[observer] != nil {
+				state := tables.state(observer, subject)
 				observers[state] = append(observers[state], observer.name)
 			}
 		}
@@ -99,62 +93,34 @@ func (c *cluster) describe(tables memberTables) (lines []string) {
 	return lines
 }
 
-// newAgreements returns a line for each node that all running nodes have now
-// marked dead or left. It also returns a line when all running nodes begin to
-// see all nodes in the correct state.
-func (w *watch) newAgreements(c *cluster, tables memberTables) (lines []string) {
-	allAgree, runningCount := true, 0
+// newAgreement returns a line when all running nodes begin to see all nodes in
+// the correct state, and otherwise "".
+func (w *watch) newAgreement(c *cluster, tables memberTables) string {
+	allAgree := true
 	for _, n := range c.nodes {
-		if n.status == running {
-			runningCount++
-		}
-		if len(c.wrongObservers(n, tables)) > 0 {
+		if n.status == leaving || len(c.wrongObservers(n, tables)) > 0 {
 			allAgree = false
-			continue
+		} else {
+			n.seenByAll = true
 		}
-		if !n.seenByAll && (n.wantState != "alive" || n.action == lostCable) {
-			lines = append(lines, w.noteGone(n, c.countObservers(n)))
-		}
-		n.seenByAll = true
 	}
-	switch {
-	case !allAgree:
+	if !allAgree {
 		w.endAgreement()
-	case !w.nodesAgree:
-		w.nodesAgree, w.agreeSince = true, time.Now()
-		what := "agree"
-		if c.partitioned() {
-			what = "see only their side of the partition"
-		}
-		if runningCount == 1 {
-			return append(lines, "only one node is running")
-		}
-		lines = append(lines, fmt.Sprintf("%d nodes %s, after %.3f s", runningCount, what, time.Since(w.disagreeSince).Seconds()))
 	}
-	return lines
-}
-
-// noteGone records that all observers have marked a node dead or left, and
-// returns a line about it.
-func (w *watch) noteGone(n *node, observers int) string {
-	state, took := "dead", time.Since(n.since).Seconds()
-	if n.status == left {
-		state = "left"
+	if !allAgree || w.nodesAgree {
+		return ""
 	}
-	w.took[n.action] = took
-	line := fmt.Sprintf("%s marked %s %s, %.3f s after it %s", allHave(observers), n.name, state, took, n.action)
-	if n.action == lostCable { // by default, it takes as long as for a paused process
-		line += fmt.Sprintf(", with a HostTimeout of %v", hostTimeout)
+	w.nodesAgree, w.agreeSince = true, time.Now()
+	count, what := len(c.with(running)), "agree"
+	switch {
+	case count == 0:
+		return "no node is running"
+	case count == 1:
+		return "only one node is running"
+	case c.isSplit():
+		what = "see only their side of the partition"
 	}
-	return line
-}
-
-// allHave returns the subject of a sentence about n running nodes.
-func allHave(n int) string {
-	if n == 1 {
-		return "the only running node has"
-	}
-	return fmt.Sprintf("all %d running nodes have", n)
+	return fmt.Sprintf("%d nodes %s, after %.3f s", count, what, time.Since(w.disagreeSince).Seconds())
 }
 
 // hasAgreedFor reports whether the nodes agree, and have done so for d.
@@ -198,16 +164,13 @@ func (c *cluster) countObservers(subject *node) (count int) {
 }
 
 // wrongObservers returns the running nodes that do not see subject in the
-// correct state. If this state is dead or left, subject may also be missing
-// from their tables.
+// correct state. A subject that is gone may also be missing from their tables,
+// and is dead for those that have missed its leave.
 func (c *cluster) wrongObservers(subject *node, tables memberTables) (wrong []*node) {
-	for i, n := range c.nodes {
-		if n.status != running || i >= len(tables) {
-			continue
-		}
-		state, want := tables[i][subject.name], n.expectedState(subject)
-		forgotten := want != "alive" && state == ""
-		if state != want && !forgotten && !(subject.leftDuringPartition && state == "dead") {
+	for _, n := range c.with(running) {
+		state, want := tables.state(n, subject), n.expectedState(subject)
+		isGone := state == "" || state == "dead" || state == "left"
+		if state != want && !(want != "alive" && isGone) {
 			wrong = append(wrong, n)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -115,33 +114,6 @@ func (w *web) serveStatus(out http.ResponseWriter, r *http.Request) {
 	page.ServeHTTP(out, r)
 }
 
-// clusterView is the data of the page.
-type clusterView struct {
-	Summary     string     `json:"summary"`
-	Partitioned bool       `json:"partitioned"`
-	Nodes       []nodeView `json:"nodes"`
-	Shards      placement  `json:"shards"`
-	Events      []event    `json:"events"`
-	Packets     []packet   `json:"packets"`
-
-	// Took has the seconds until all knew of the latest failure, by its action.
-	Took map[string]float64 `json:"took"`
-}
-
-// nodeView is a node on the page.
-type nodeView struct {
-	Name     string   `json:"name"`
-	Address  string   `json:"address"`
-	Status   string   `json:"status"`
-	RTT      float64  `json:"rtt"`  // in milliseconds
-	Seen     []string `json:"seen"` // the state in which this node sees each node; nil if it does not run
-	CutOff   bool     `json:"cutOff"`
-	Side     side     `json:"side"`
-	Color    string   `json:"color"`    // the shared value, as this node has it
-	Cause    string   `json:"cause"`    // why the others think that it has failed
-	Commands []string `json:"commands"` // the commands that are possible now
-}
-
 // serveCluster serves the data of the page as JSON. The parameter "after" is the
 // number of the last packet that the page has.
 func (w *web) serveCluster(out http.ResponseWriter, r *http.Request) {
@@ -153,42 +125,4 @@ func (w *web) serveCluster(out http.ResponseWriter, r *http.Request) {
 	})
 	out.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(out).Encode(data) // fails only if the browser has disconnected
-}
-
-// pageData returns the current data of the page.
-func (s *app) pageData() clusterView {
-	c, tables := &s.cluster, s.cluster.memberTables()
-	data := clusterView{Summary: s.summary(), Partitioned: c.partitioned(), Shards: c.placement(), Events: s.events}
-	data.Took = maps.Clone(s.watch.took) // another goroutine encodes it
-	for i, n := range c.nodes {
-		row := nodeView{Name: n.name, Address: n.address(), Status: n.condition(), Commands: []string{}}
-		row.CutOff, row.Side = n.cutOff(), n.side
-		row.Color, row.Cause = n.color(), c.causeOfFailure(n)
-		if n.status == running {
-			row.RTT = c.net.rtt(n.name).Seconds() * 1000
-		}
-		for _, verb := range []string{"kill", "unplug", "pause", "continue", "leave", "restart", "write"} {
-			if possible(verb, n) {
-				row.Commands = append(row.Commands, verb)
-			}
-		}
-		if tables[i] != nil {
-			for _, other := range c.nodes {
-				row.Seen = append(row.Seen, tables[i][other.name])
-			}
-		}
-		data.Nodes = append(data.Nodes, row)
-	}
-	return data
-}
-
-// summary describes the state of the cluster in a sentence.
-func (s *app) summary() string {
-	switch {
-	case s.watch.nodesAgree && s.cluster.partitioned():
-		return "Each side of the partition sees only its own nodes."
-	case s.watch.nodesAgree:
-		return "All running nodes agree."
-	}
-	return "The nodes do not agree yet."
 }

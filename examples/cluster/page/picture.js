@@ -2,8 +2,9 @@
 // between them. Lengths are in the units of the picture's viewBox.
 "use strict";
 const $ = id => document.getElementById(id);
-const center = {x: 200, y: 186}, ringRadius = 134, nodeRadius = 25, shardOrbit = 38;
+const center = {x: 200, y: 192};
 const flightTime = 450; // in milliseconds; a real packet is too fast to see
+const maxFlights = 60; // more packets at once hide the nodes, and slow a phone down
 
 // shape adds an SVG element to a parent.
 function shape(parent, tag, attributes = {}) {
@@ -13,50 +14,74 @@ function shape(parent, tag, attributes = {}) {
 }
 
 const around = (p, radius, turns) => ({x: p.x + radius * Math.sin(2 * Math.PI * turns), y: p.y - radius * Math.cos(2 * Math.PI * turns)});
-const placeOf = (index, count) => around(center, ringRadius, index / count);
 const moveTo = (p, scale = 1) => `translate(${p.x}px, ${p.y}px) scale(${scale})`;
 
-// scaleOf shrinks the nodes of a large cluster, so that their shards do not touch.
-const scaleOf = count => count < 3 ? 1 : Math.min(1, ringRadius * Math.sin(Math.PI / count) / (shardOrbit + 10));
-
-// opinionOf returns the worst state in which a running node sees a node. Those that
-// are cut off are not asked.
-function opinionOf(nodes, index) {
-  const states = nodes.filter(n => n.status === "running" && !n.cutOff).map(n => n.seen[index]);
-  return ["suspect", "dead", "left"].find(state => states.includes(state)) || "alive";
+// layoutOf returns the sizes for a number of nodes. A crowded ring leaves out words
+// and the numbers of shards, so that the rest is readable on a phone.
+function layoutOf(count) {
+  if (count <= 7) return {crowded: false, ring: 134, orbit: 38, scale: 1, tileScale: 1};
+  const ring = 160, scale = Math.min(1, ring * Math.sin(Math.PI / count) / 31);
+  return {crowded: true, ring, orbit: 25 * scale, scale, tileScale: 0.55 * scale};
 }
 
-// caption returns the words below a node: what it does, and what the others say.
-function caption(node, opinion) {
-  if (opinion === "dead") return node.cause ? "dead: " + node.cause.replaceAll("_", " ") : "dead";
-  if (opinion !== "alive") return opinion;
+const placeOf = (index, count) => around(center, layoutOf(count).ring, index / count);
+const hasProcess = node => node.status !== "killed" && node.status !== "left";
+
+// caption returns the words beside a node: what the others say, or else what it does.
+function caption(node, isBrief) {
+  if (node.opinion === "dead" && node.status !== "left") return node.cause && !isBrief ? "dead: " + node.cause.replaceAll("_", " ") : "dead";
+  if (node.opinion === "suspect") return "suspect";
   return node.status === "running" ? "" : node.status;
+}
+
+// write changes a text only if it differs, so that a screen reader does not repeat it.
+function write(e, text) {
+  if (e.textContent !== text) e.textContent = text;
 }
 
 function addNode(index, onSelect) {
   const g = shape($("nodes"), "g", {tabindex: 0, role: "button"});
-  shape(g, "circle", {class: "fence", r: shardOrbit + 11});
-  shape(g, "circle", {class: "disc", r: nodeRadius});
+  shape(g, "circle", {class: "fence"});
+  shape(g, "circle", {class: "disc"});
   shape(g, "text", {class: "name"});
-  shape(g, "text", {class: "caption", y: shardOrbit + 20});
+  shape(g, "text", {class: "caption"});
   g.onclick = () => onSelect(index);
   g.onkeydown = e => { if (e.key === "Enter" || e.key === " ") { e.preventDefault(); onSelect(index); } };
   return g;
 }
 
 function drawNodes(nodes, selected, onSelect) {
+  const {crowded, scale} = layoutOf(nodes.length);
+  $("picture").classList.toggle("crowded", crowded);
   nodes.forEach((node, i) => {
-    const g = $("nodes").children[i] || addNode(i, onSelect), opinion = opinionOf(nodes, i);
-    const classes = [opinion, node.color, !node.seen && "stopped", node.status === "paused" && "paused", node.cutOff && "cut", i === selected && "selected"];
+    const g = $("nodes").children[i] || addNode(i, onSelect), [fence, disc, name, words] = g.children;
+    const classes = [node.opinion, node.color, !hasProcess(node) && "stopped", node.status === "paused" && "paused", node.side < 0 && "unplugged", i === selected && "selected"];
     g.setAttribute("class", classes.filter(Boolean).join(" "));
     g.setAttribute("aria-pressed", i === selected);
-    g.style.transform = moveTo(placeOf(i, nodes.length), scaleOf(nodes.length));
-    g.querySelector(".name").textContent = node.name;
-    g.querySelector(".caption").textContent = caption(node, opinion);
+    g.setAttribute("aria-label", [node.sentence, caption(node, false)].filter(Boolean).join(", "));
+    g.style.transform = moveTo(placeOf(i, nodes.length), scale);
+    fence.setAttribute("r", crowded ? 31 : 49);
+    disc.setAttribute("r", crowded ? 18 : 25);
+    write(name, crowded ? String(i + 1) : node.name);
+    write(words, caption(node, crowded));
+    const inward = around({x: 0, y: 0}, -1, i / nodes.length); // a word is wider than high
+    words.setAttribute("x", crowded ? inward.x * 56 : 0);
+    words.setAttribute("y", crowded ? inward.y * 40 : 58);
   });
 }
 
-// tiles has the squares of each shard: two if it runs twice.
+// drawBorders draws a line between neighbors on different sides of a partition.
+function drawBorders(nodes) {
+  const isApart = node => node.side > 0;
+  $("borders").replaceChildren();
+  nodes.forEach((node, i) => {
+    if (isApart(node) === isApart(nodes[(i + 1) % nodes.length])) return;
+    const end = around(center, center.y, (i + 0.5) / nodes.length);
+    shape($("borders"), "line", {x1: center.x, y1: center.y, x2: end.x, y2: end.y});
+  });
+}
+
+// tiles has the squares of each shard: one for each node on which it runs.
 const tiles = [];
 
 function addTile(index) {
@@ -69,14 +94,14 @@ function addTile(index) {
 // drawShards puts each shard beside its node, always at the same angle. One that
 // runs nowhere waits in the center.
 function drawShards(shards, nodes) {
-  const scale = scaleOf(nodes.length);
+  const {orbit, tileScale} = layoutOf(nodes.length);
   shards.forEach((names, index) => {
     const owners = names || [null], own = tiles[index] ||= [];
     while (own.length > owners.length) own.pop().remove();
     owners.forEach((name, i) => {
       const tile = own[i] ||= addTile(index), at = nodes.findIndex(n => n.name === name);
       const home = name ? placeOf(at, nodes.length) : center;
-      tile.style.transform = moveTo(around(home, shardOrbit * scale, index / shards.length), scale);
+      tile.style.transform = moveTo(around(home, orbit, index / shards.length), tileScale);
       tile.setAttribute("class", !name ? "nowhere" : owners.length > 1 ? "twice" : "once");
       tile.dataset.node = name || "";
     });
@@ -87,9 +112,10 @@ function drawShards(shards, nodes) {
 // for the dot of its ping.
 function drawPacket(packet, nodes) {
   const [from, to] = [packet.from, packet.to].map(address => nodes.findIndex(n => n.address === address));
+  if ($("packets").querySelectorAll("line").length >= maxFlights) return;
   if (from < 0 || to < 0 || nodes[from].status === "paused") return;
   const start = placeOf(from, nodes.length), end = placeOf(to, nodes.length);
-  const lost = nodes[from].side !== nodes[to].side || !nodes[to].seen;
+  const lost = nodes[from].side !== nodes[to].side || !hasProcess(nodes[to]);
   const stop = lost ? {x: (start.x + end.x) / 2, y: (start.y + end.y) / 2} : end;
   const timing = {duration: flightTime, delay: packet.kind === "ack" ? flightTime : 0};
   const trail = shape($("packets"), "line", {class: packet.kind, x1: start.x, y1: start.y, x2: stop.x, y2: stop.y});

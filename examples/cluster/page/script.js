@@ -9,27 +9,75 @@ const hints = [
   ["unplug", "Pull a cable. The host falls silent, and with a HostTimeout of 1 s the others know in a second."],
   ["write", "Write a color on each side of the cut. Gossip takes it to all nodes in reach."],
   ["heal", "Heal the network. The nodes find each other, and the later color wins."],
+  ["partition", "Partition the network. Each side marks the other dead, and runs all shards until you heal it."],
   ["pause", "Pause a node. Its process stalls, but its host answers, so the others wait for seconds."],
   [null, "Open a status page to see what a node knows, and why."],
 ];
-const used = new Set();
 
-let cluster = null, selected = 0, lastPacket = null, refusal = "";
+const pollTimeout = 5000, refusalTime = 5000; // in milliseconds
 
-async function run(verb, ...args) {
-  const answer = await fetch("command", {method: "POST", body: [verb, ...args].join(" ")});
-  refusal = answer.ok ? "" : await answer.text();
-  if (answer.ok) used.add(verb);
+// visit is what the visitor has done in one run of the program. It is stored, so
+// that it survives a look at a status page.
+let visit = {run: null, selected: 0, used: []};
+try { visit = JSON.parse(sessionStorage.visit); } catch { /* a first visit, or storage is disabled */ }
+function remember(changes) {
+  Object.assign(visit, changes);
+  try { sessionStorage.visit = JSON.stringify(visit); } catch { /* storage is disabled */ }
 }
 
+let cluster = null, lastPacket = null, isStale = false, refusal = "", refusalTimer = 0;
+
+// pending has the commands whose effect the page does not show yet, and for each
+// one whether it was answered. So a double click sends a command once.
+const pending = new Map();
+
+async function run(verb, ...args) {
+  const command = [verb, ...args].join(" ");
+  if (pending.has(command)) return;
+  pending.set(command, false);
+  try {
+    const answer = await fetch("command", {method: "POST", body: command, signal: AbortSignal.timeout(pollTimeout)});
+    refuse(answer.ok ? "" : await answer.text());
+    if (answer.ok && !visit.used.includes(verb)) remember({used: [...visit.used, verb]});
+  } catch {
+    refuse(`The program has not answered the command "${command}".`);
+  }
+  pending.set(command, true);
+}
+
+// refuse shows for a while why a command has failed.
+function refuse(reason) {
+  refusal = reason;
+  clearTimeout(refusalTimer);
+  refusalTimer = setTimeout(() => { refusal = ""; }, refusalTime);
+}
+
+// secondHalf returns the numbers of the nodes that Partition cuts off: half of the
+// running nodes, and the stopped nodes among them.
+function secondHalf() {
+  const running = cluster.nodes.filter(n => n.status === "running");
+  const first = cluster.nodes.indexOf(running[Math.ceil(running.length / 2)]);
+  return first < 0 ? [] : cluster.nodes.map((_, i) => i + 1).slice(first);
+}
+
+function showHint() {
+  const error = isStale ? "The program does not answer. Is it still running? This page keeps trying." : refusal;
+  write($("hint"), error || hints.find(([verb]) => !visit.used.includes(verb))[1]);
+  $("hint").classList.toggle("error", error !== "");
+  document.body.classList.toggle("stale", isStale);
+  $("controls").inert = isStale;
+}
+
+// showControls disables buttons instead of hiding them, so that no other one moves
+// under the pointer.
 function showControls() {
-  const node = cluster.nodes[selected], can = verb => node.commands.includes(verb);
-  $("hint").textContent = refusal || hints.find(([verb]) => !used.has(verb))[1];
-  $("selected").textContent = `${node.name} ${node.status === "left" ? "has" : "is"} ${node.status}`;
+  const node = cluster.nodes[visit.selected], can = verb => node.commands.includes(verb);
+  write($("selected"), node.sentence);
   $("status").href = `nodes/${node.name}/`;
-  $("status").hidden = !node.seen;
-  for (const verb of commands) $(verb).hidden = !can(verb);
+  $("status").hidden = !hasProcess(node);
+  for (const verb of commands) $(verb).disabled = !can(verb);
   for (const button of $("colors").querySelectorAll("button")) button.disabled = !can("write");
+  $("partition").disabled = cluster.partitioned || !secondHalf().length;
   $("heal").disabled = !cluster.partitioned;
 }
 
@@ -37,7 +85,7 @@ function showControls() {
 function showTimes() {
   for (const cell of $("times").querySelectorAll("dd")) {
     const seconds = cluster.took[cell.dataset.action];
-    cell.textContent = seconds ? seconds.toFixed(1) + " s" : "–";
+    write(cell, seconds ? Math.max(seconds, 0.1).toFixed(1) + " s" : "–");
   }
 }
 
@@ -54,32 +102,52 @@ function showEvents() {
 }
 
 function show() {
-  selected = Math.min(selected, cluster.nodes.length - 1); // the program may have restarted
-  drawNodes(cluster.nodes, selected, index => { selected = index; show(); });
+  drawBorders(cluster.nodes);
+  drawNodes(cluster.nodes, visit.selected, selected => { remember({selected}); show(); });
   drawShards(cluster.shards, cluster.nodes);
   showControls();
   showTimes();
   showEvents();
-  $("summary").textContent = cluster.summary;
+  write($("summary"), cluster.summary);
+}
+
+// beginRun forgets an earlier run of the program.
+function beginRun(run) {
+  remember({run, selected: 0, used: []});
+  for (const id of ["nodes", "events"]) $(id).replaceChildren();
+  lastPacket = null;
+}
+
+// poll returns the state of the cluster, or null if the program does not answer.
+async function poll() {
+  try {
+    const answer = await fetch("cluster?after=" + (lastPacket ?? 0), {cache: "no-store", signal: AbortSignal.timeout(pollTimeout)});
+    return answer.ok ? await answer.json() : null;
+  } catch {
+    return null;
+  }
 }
 
 // watch updates the page ten times per second while it is visible. Packets from
 // before the page was opened are not drawn.
 async function watch() {
-  try {
-    cluster = await (await fetch("cluster?after=" + (lastPacket ?? 0))).json();
-  } catch {
-    $("hint").textContent = "The program has ended. Start it again, and reload this page.";
-    return;
+  const answered = [...pending.keys()].filter(command => pending.get(command)), latest = await poll();
+  isStale = !latest;
+  setTimeout(watch, document.hidden ? 2000 : isStale ? 500 : 100);
+  for (const command of answered) pending.delete(command);
+  if (latest) {
+    cluster = latest;
+    if (cluster.run !== visit.run) beginRun(cluster.run);
+    const packets = cluster.packets || [];
+    if (lastPacket !== null && !document.hidden) packets.forEach(packet => drawPacket(packet, cluster.nodes));
+    lastPacket = packets.at(-1)?.number ?? lastPacket ?? 0;
+    show();
   }
-  const packets = cluster.packets || [];
-  if (lastPacket !== null && !document.hidden) packets.forEach(packet => drawPacket(packet, cluster.nodes));
-  lastPacket = packets.at(-1)?.number ?? lastPacket ?? 0;
-  show();
-  setTimeout(watch, document.hidden ? 2000 : 100);
+  showHint();
 }
 
-for (const verb of commands) $(verb).onclick = () => run(verb, selected + 1);
+for (const verb of commands) $(verb).onclick = () => run(verb, visit.selected + 1);
 for (const verb of ["add", "heal"]) $(verb).onclick = () => run(verb);
-for (const button of $("colors").querySelectorAll("button")) button.onclick = () => run("write", selected + 1, button.className);
+$("partition").onclick = () => run("partition", ...secondHalf());
+for (const button of $("colors").querySelectorAll("button")) button.onclick = () => run("write", visit.selected + 1, button.className);
 watch();
