@@ -55,11 +55,13 @@ type history struct {
 	members map[string]member // those that run
 	want    map[string]int
 	writes  int
+
+	maxBytes int // of new members
 }
 
 func newHistory(t *testing.T) *history {
 	h := &history{t: t, net: memberlisttest.NewNetwork(t), dir: t.TempDir(), members: map[string]member{}, want: map[string]int{}}
-	h.rand = rand.New(rand.NewPCG(h.net.Seed(), 0))
+	h.rand, h.maxBytes = rand.New(rand.NewPCG(h.net.Seed(), 0)), maxBytes
 	t.Cleanup(func() {
 		for _, m := range h.members {
 			_ = m.node.Close() // the adapters have stopped

@@ -95,6 +95,7 @@ func TestDroppedMapGetsKeeperAgain(t *testing.T) {
 	for _, otherMaps := range []int{0, 140} { // the keeper lists its maps, or has too many
 		synctest.Test(t, func(t *testing.T) {
 			h := newHistory(t)
+			h.maxBytes = 1 << 20
 			h.start(current, "a")
 			h.start(earlier, "b")
 			writer := h.members["b"].node.(*releasedcluster.Node)

@@ -34,14 +34,14 @@ type version func(h *history, name string) member
 func current(h *history, name string) member {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = name, h.net.Transport(name), io.Discard
-	node := cluster.New(conf, cluster.Options{Seeds: h.seeds, Dir: h.dirOf(name), MaxBytes: maxBytes})
+	node := cluster.New(conf, cluster.Options{Seeds: h.seeds, Dir: h.dirOf(name), MaxBytes: h.maxBytes})
 	return member{node, cluster.OpenMap[int](node, "values"), cluster.ErrFull}
 }
 
 func earlier(h *history, name string) member {
 	conf := released.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = name, adapt(h.t.Context(), h.net.Transport(name)), io.Discard
-	node := releasedcluster.New(conf, releasedcluster.Options{Seeds: h.seeds, Dir: h.dirOf(name), MaxBytes: maxBytes})
+	node := releasedcluster.New(conf, releasedcluster.Options{Seeds: h.seeds, Dir: h.dirOf(name), MaxBytes: h.maxBytes})
 	return member{node, releasedcluster.OpenMap[int](node, "values"), releasedcluster.ErrFull}
 }
 
