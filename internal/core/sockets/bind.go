@@ -32,9 +32,10 @@ const (
 
 // udpSocket is a UDP socket with the address that it is bound to.
 type udpSocket struct {
-	conn *net.UDPConn
-	at   netip.Addr // the local address; unspecified: all addresses
-	out  *sendBuffer
+	conn    *net.UDPConn
+	packets packetConn // reads and writes conn
+	at      netip.Addr // the local address; unspecified: all addresses
+	out     *sendBuffer
 }
 
 // listenUDP opens a UDP socket with a large send buffer.
@@ -45,7 +46,7 @@ func listenUDP(addr netip.Addr, port uint16) (udpSocket, error) {
 	}
 	_ = conn.SetWriteBuffer(sendBufferSize) // after an error, the default size is used
 	at := address.Of(conn.LocalAddr()).Addr()
-	return udpSocket{conn: conn, at: at, out: newSendBuffer(conn)}, nil
+	return udpSocket{conn: conn, packets: newPacketConn(conn), at: at, out: newSendBuffer(conn)}, nil
 }
 
 // fit rates the suitability of a socket for packets to an address. Higher is

@@ -44,7 +44,7 @@ func newSendBuffer(conn *net.UDPConn) *sendBuffer {
 func bytesToSend(socket syscall.RawConn) int {
 	var n int32
 	_ = socket.Control(func(fd uintptr) {
-		_, _, _ = syscall.Syscall(syscall.SYS_IOCTL, fd, syscall.TIOCOUTQ, uintptr(unsafe.Pointer(&n)))
+		_, _, _ = syscall.RawSyscall(syscall.SYS_IOCTL, fd, syscall.TIOCOUTQ, uintptr(unsafe.Pointer(&n)))
 	})
 	return int(n)
 }

@@ -45,6 +45,12 @@ type packetReader interface {
 	ReadFromUDPAddrPort(b []byte) (n int, from netip.AddrPort, err error)
 }
 
+// packetConn also contains the method that sends packets.
+type packetConn interface {
+	packetReader
+	WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error)
+}
+
 // receive reads packets from a socket until it is closed, and passes them to
 // the handler: see Start. While the handler is busy, packets wait in the buffer
 // of the socket.

@@ -91,7 +91,7 @@ func newSockets(log *slog.Logger, m *telemetry.Recorder) *Sockets {
 func (s *Sockets) Start(handler func() func(*Datagram)) {
 	s.SetHandler(handler)
 	for i := range s.udp {
-		s.readers.Go(func() { s.receive(s.udp[i].conn) })
+		s.readers.Go(func() { s.receive(s.udp[i].packets) })
 	}
 	for _, l := range s.tcp {
 		s.readers.Go(func() { s.accept(l) })
@@ -119,7 +119,7 @@ func (s *Sockets) Write(b []byte, to netip.AddrPort) error {
 	if !u.out.accepts(u.at, to.Addr(), len(b)) {
 		return errUnresolved
 	}
-	_, err := u.conn.WriteToUDPAddrPort(b, netip.AddrPortFrom(s.WithZone(to.Addr()), to.Port()))
+	_, err := u.packets.WriteToUDPAddrPort(b, netip.AddrPortFrom(s.WithZone(to.Addr()), to.Port()))
 	return err
 }
 

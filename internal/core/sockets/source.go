@@ -166,7 +166,7 @@ func (s *Sockets) additionalSocket(to netip.Addr, previous *udpSocket) *udpSocke
 		return nil
 	}
 	u := &opened
-	s.readers.Go(func() { s.receive(u.conn) })
+	s.readers.Go(func() { s.receive(u.packets) })
 	if len(src.open) == maxSourcePorts {
 		oldest := src.open[0]
 		src.open = slices.Delete(src.open, 0, 1)
