@@ -25,6 +25,8 @@ func TestEachPushPullCauseNamesItsTest(t *testing.T) { wantTestsInList(t, "state
 
 func TestEachOutboxRuleNamesItsTest(t *testing.T) { wantTestsInList(t, "outbox") }
 
+func TestEachDirectRuleNamesItsTest(t *testing.T) { wantTestsInList(t, "direct") }
+
 // wantTestsInList checks each item of the lists in a package's comment.
 func wantTestsInList(t *testing.T, pkg string) {
 	f, err := parse(root + "/internal/core/" + pkg + "/doc.go")

@@ -28,4 +28,7 @@
 // leave.go sends what remains when the node leaves. If gossip is disabled or
 // rare, or the source has used up its allowance, piggyback.go also puts the
 // broadcasts into pings and acks.
+//
+// [Direct] in direct.go sends a write to each member instead, and takes its bytes
+// from the same bucket. Package direct says which writes go that way.
 package broadcast

@@ -2,6 +2,7 @@ package broadcast
 
 import (
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -68,7 +69,10 @@ type pacer struct {
 	began    time.Time     // polls follow it after whole intervals
 	rates    rates
 
-	sends, bytes, newBytes bucket
+	sends, newBytes bucket
+
+	mu    sync.Mutex // guards bytes, from which a Direct spends too
+	bytes bucket
 }
 
 // volume is the size of a send.
@@ -117,9 +121,19 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 	p.spendBytes(now, sent.bytes)
 }
 
-// spendBytes pays for packets that only the bucket of bytes limits.
+// spendBytes pays for packets that only the bucket of bytes limits. It is safe for
+// concurrent use.
 func (p *pacer) spendBytes(now time.Time, bytes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.bytes.spend(now, timeFor(float64(bytes), p.rates.bytes), p.savingTime())
+}
+
+// bytesPaidAt returns until when the bucket of bytes is in debt.
+func (p *pacer) bytesPaidAt() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.bytes.paidAt
 }
 
 // A demand says how soon a source needs the next send. The more urgent one is
@@ -148,7 +162,7 @@ func (p *pacer) due(d demand, sentAt time.Time) time.Time {
 	case more:
 		delay = p.gap()
 	}
-	return latest(sentAt.Add(delay), p.sends.paidAt, p.bytes.paidAt, p.newBytes.paidAt)
+	return latest(sentAt.Add(delay), p.sends.paidAt, p.bytesPaidAt(), p.newBytes.paidAt)
 }
 
 // A bucket is a token bucket whose tokens are units of time. The zero value is

@@ -61,6 +61,12 @@ type Options struct {
 	Log     *logging.Limiter
 }
 
+// rates returns the sustained rates of the node.
+func (o *Options) rates() rates {
+	roundBytes := float64(o.GossipNodes+1) * float64(o.PacketSize) // one more for the packets of probes
+	return ratesOf(o.BroadcastRate, roundBytes, o.GossipInterval)
+}
+
 // A Sender sends broadcasts when its caller says so. It is not safe for
 // concurrent use.
 type Sender struct {
@@ -82,9 +88,8 @@ type Sender struct {
 // NewSender returns a Sender that has nothing to send yet.
 func NewSender(o Options) *Sender {
 	o.GossipInterval = min(o.GossipInterval, maxInterval)
-	roundBytes := float64(o.GossipNodes+1) * float64(o.PacketSize) // one more for the packets of probes
 	s := &Sender{Options: o}
-	s.pacer = pacer{interval: o.GossipInterval, began: o.Now(), rates: ratesOf(o.BroadcastRate, roundBytes, o.GossipInterval)}
+	s.pacer = pacer{interval: o.GossipInterval, began: o.Now(), rates: o.rates()}
 	if o.Shared != nil {
 		s.shared = &sharedSource{Supplier: o.Shared}
 	}

@@ -18,6 +18,8 @@ type Message struct {
 	Key   string
 	Body  []byte
 	IsOwn bool // it is from Put
+
+	IsDirect bool // its writer sends it to each member: see package direct
 }
 
 func (m *Message) cost() int { return len(m.Key) + len(m.Body) + entryCost }

@@ -75,6 +75,9 @@ type Options struct {
 	// Undelivered is called for each packet with user messages before
 	// StartMessages.
 	Undelivered func()
+	// Marked is called with the user messages of a packet from SendToAll, before
+	// they are delivered. They refer to the packet. It may be nil.
+	Marked func(msgs [][]byte)
 }
 
 // Endpoint sends and receives packets. It is safe for concurrent use.

@@ -44,10 +44,17 @@ func (r *Receiver) Receive(d *Datagram) {
 	}
 	from := swim.Arrival{Peer: d.From, Authenticated: opened.Sealed || r.TrustPlaintext}
 	queues := r.queues.Load()
+	isMarked := isMark(opened.Messages[0])
+	if isMarked {
+		opened.Messages = opened.Messages[1:]
+	}
 	r.decode(opened.Messages, d)
 	if len(r.batch.user) > 0 && !queues.messages {
 		r.Undelivered()
 		r.batch.user = r.batch.user[:0]
+	}
+	if isMarked && r.Marked != nil {
+		r.Marked(r.batch.user)
 	}
 	if len(r.batch.pings) > 0 && (r.batch.pings[0].Node == r.Name || r.batch.pings[0].Node == "") {
 		r.Pinged(r.batch.pings[0].SourceNode, d.From.Addr)

@@ -116,3 +116,11 @@ func (n *node) ring() []*member {
 	}
 	return s.ring
 }
+
+// Everyone appends the members of Ring.Seats to dst.
+func (n *node) Everyone(dst []Target) []Target {
+	for _, x := range n.ring() {
+		dst = append(dst, x.target())
+	}
+	return dst
+}

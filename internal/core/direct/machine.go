@@ -1,0 +1,159 @@
+package direct
+
+import "time"
+
+const (
+	// maxOthers limits the size of the cluster. Beyond it, the writer needs longer for
+	// its system calls than gossip for its hops.
+	maxOthers = 127
+	// maxCopyTime is the most that all copies of a write may take at Limits.Bytes. By
+	// default that is 17 kB, the burst that gossip also puts on the link.
+	maxCopyTime = 30 * time.Millisecond
+	// byteShare is the route's share of Limits.Bytes. The rest is for broadcasts that
+	// only gossip carries.
+	byteShare = 0.75
+
+	// packetRate is per second. If no member sends more, none receives much more.
+	packetRate = 4000
+	// packetBurst is how long unused packets are saved.
+	packetBurst = 20 * time.Millisecond
+	// writeRate is per second. Faster writes are cheaper in streams.
+	writeRate = 4000
+	// writeBurst is how long unused writes are saved. That makes 200 writes, a fifth of
+	// the queue of a member that runs hashicorp/memberlist.
+	writeBurst = 50 * time.Millisecond
+	// restTime follows a write that has exceeded a rate.
+	restTime = time.Second
+	// maxWait is how long a write may wait. Only a stall takes so long, and the later
+	// copy is due by then.
+	maxWait = time.Second
+
+	// settleTime is how long the members need to learn of a join.
+	settleTime = 500 * time.Millisecond
+)
+
+// Limits are those of a node's broadcasts.
+type Limits struct {
+	Longest int           // length of the longest message that fits into a packet with the mark
+	Bytes   float64       // per second, for the route and gossip together
+	Burst   time.Duration // how long unused bytes are saved
+	Scale   float64       // how many times Bytes exceeds its default; it scales the other rates
+}
+
+// A Machine has the state of one node's route. It is not safe for concurrent use.
+type Machine struct {
+	limits Limits
+
+	others   int       // members that are alive or suspect, without this node
+	joinedAt time.Time // when one has last joined
+	link     link
+	marks    marks
+
+	bytes, packets, writes bucket
+	restsUntil             time.Time
+
+	waiting    [][]byte  // what Offer has accepted, and Take has not returned yet
+	waitsSince time.Time // the first of them
+}
+
+// New returns a Machine without members.
+func New(limits Limits) *Machine { return &Machine{limits: limits} }
+
+// MembersChanged is called with the number of other members that are alive or suspect.
+func (m *Machine) MembersChanged(others int) { m.others = others }
+
+// Joined is called when a member has joined.
+func (m *Machine) Joined(now time.Time) { m.joinedAt = now }
+
+// Departed is called when a member has left or failed.
+func (m *Machine) Departed(member string) { delete(m.link.usualRTT, member) }
+
+// Probed is called after each probe.
+func (m *Machine) Probed(p Probe) { m.link.note(p, m.others) }
+
+// reachesAll reports whether one packet for each known member probably reaches all
+// members.
+func (m *Machine) reachesAll(now time.Time) bool {
+	return !m.link.isLossy() && now.Sub(m.joinedAt) >= settleTime
+}
+
+// Offer reports whether the route takes a write. It then keeps msg, and the caller
+// must see to a call of Take at the Deadline.
+func (m *Machine) Offer(now time.Time, msg []byte) bool {
+	copyTime := timeFor(len(msg)*m.others, m.limits.Bytes)
+	switch {
+	case m.others == 0 || m.others > maxOthers:
+		return false
+	case len(msg) > m.limits.Longest || copyTime > maxCopyTime:
+		return false
+	case !m.reachesAll(now) || now.Before(m.restsUntil) || m.isStalled(now):
+		return false
+	case m.bytes.paidAt.After(now) || m.writes.paidAt.After(now):
+		m.restsUntil = now.Add(restTime)
+		return false
+	}
+	m.bytes.spend(now, time.Duration(float64(copyTime)/byteShare), m.limits.Burst)
+	m.writes.spend(now, timeFor(1, writeRate*max(1, m.limits.Scale)), writeBurst)
+	m.link.sent += len(msg) * m.others
+	if len(m.waiting) == 0 {
+		m.waitsSince = now
+	}
+	m.waiting = append(m.waiting, msg)
+	return true
+}
+
+func (m *Machine) isStalled(now time.Time) bool {
+	return len(m.waiting) > 0 && now.Sub(m.waitsSince) > maxWait
+}
+
+// Deadline returns when Take must be called, which may be in the past. ok is false if
+// no write waits.
+func (m *Machine) Deadline() (at time.Time, ok bool) { return m.packets.paidAt, len(m.waiting) > 0 }
+
+// Take returns the waiting writes, oldest first. The caller sends them to all members,
+// and then calls Sent. spare is an earlier result, whose memory Take reuses.
+func (m *Machine) Take(now time.Time, spare [][]byte) (msgs [][]byte) {
+	if m.isStalled(now) {
+		m.waiting = nil
+	}
+	clear(spare)
+	msgs, m.waiting = m.waiting, spare[:0]
+	return msgs
+}
+
+// Sent is called with the number of packets that the result of Take has needed.
+func (m *Machine) Sent(now time.Time, packets int) {
+	m.packets.spend(now, timeFor(packets, packetRate*m.limits.Scale), packetBurst)
+}
+
+// Marked is called for each message of a packet with the mark.
+func (m *Machine) Marked(msg []byte) { m.marks.add(msg) }
+
+// WasMarked reports whether a message has recently arrived with the mark.
+func (m *Machine) WasMarked(msg []byte) bool {
+	return len(msg) <= m.limits.Longest && m.marks.contains(msg)
+}
+
+// NeedsGossip reports whether other members may lack a message that this node has
+// received.
+func (m *Machine) NeedsGossip(now time.Time, msg []byte) bool {
+	return !m.reachesAll(now) || !m.WasMarked(msg)
+}
+
+// A bucket is a token bucket whose tokens are units of time. The zero value is full.
+type bucket struct {
+	paidAt time.Time // until then it is in debt
+}
+
+// spend takes cost from a bucket that saves up to capacity.
+func (b *bucket) spend(now time.Time, cost, capacity time.Duration) {
+	if full := now.Add(-capacity); b.paidAt.Before(full) {
+		b.paidAt = full
+	}
+	b.paidAt = b.paidAt.Add(cost)
+}
+
+// timeFor returns the time in which a rate per second yields an amount.
+func timeFor(amount int, rate float64) time.Duration {
+	return time.Duration(min(float64(amount)/rate, time.Hour.Seconds()) * float64(time.Second)) // min prevents an overflow
+}
