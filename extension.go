@@ -32,8 +32,12 @@ func (m *Memberlist) attachLayer() {
 			}
 		})
 	}
+	var direct extension.Direct
+	if m.direct != nil {
+		direct = m.direct
+	}
 	m.shared = m.layer.Attach(extension.Node{
-		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Shared,
+		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Shared, Direct: direct,
 		AwaitEvents:      func(ctx context.Context) { m.engine.Inbox.FlushFirst(ctx, m.calls.Closed()) },
 		AwaitApplication: func(ctx context.Context) { m.engine.Inbox.FlushUnlessStuck(ctx, m.calls.Closed()) },
 		AwaitWatches:     m.streams.AwaitWatches,

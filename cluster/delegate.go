@@ -46,6 +46,7 @@ func (d *delegate) Attach(node extension.Node) gossip.Supplier {
 	if conf := &d.node.conf; conf.GossipInterval > 0 && conf.GossipNodes > 0 { // otherwise all changes take the tree
 		d.node.store.MaxBroadcast = node.Core.MaxPacket() * 2 / 3 // leaves room for other messages in the packet
 	}
+	d.node.store.Direct = node.Direct
 	return broadcasts{d.node}
 }
 
@@ -62,13 +63,22 @@ func (d *delegate) NodeMeta(limit int) []byte {
 
 // NotifyMsg implements memberlist.Delegate.
 func (d *delegate) NotifyMsg(msg []byte) {
-	if body, ours := bytes.CutPrefix(msg, prefix); ours {
+	switch body, ours := bytes.CutPrefix(msg, prefix); {
+	case ours && d.wasSentToAll(msg):
+		d.node.receiveDirect(body)
+	case ours:
 		if err := link.Unpack(body, d.node.receive); err != nil {
 			d.node.drop("shared data", err.Error())
 		}
-	} else if d.app != nil {
+	case d.app != nil:
 		d.app.NotifyMsg(msg)
 	}
+}
+
+// wasSentToAll reports whether a message has arrived on the direct route.
+func (d *delegate) wasSentToAll(msg []byte) bool {
+	direct := d.node.host.Load().Direct
+	return direct != nil && direct.WasMarked(msg)
 }
 
 // GetBroadcasts implements memberlist.Delegate.

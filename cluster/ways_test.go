@@ -312,7 +312,7 @@ func TestBusyApplicationLeavesRoom(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		var copies atomic.Int32
 		c.startWith(2, func(conf *memberlist.Config) {
-			conf.Delegate = busyApp{newRecorder()}
+			conf.Delegate, conf.Zone = busyApp{newRecorder()}, "a" // with a zone, the change does not take the direct route
 			conf.Transport = observedTransport{conf.Transport.(*memberlisttest.Transport), func(packet []byte) {
 				copies.Add(int32(bytes.Count(packet, []byte("the value"))))
 			}}

@@ -51,6 +51,7 @@ type Node struct {
 	Joiner  *join.Joiner
 	Metrics *telemetry.Recorder
 	Wake    func() // makes the node ask for the layer's broadcasts soon
+	Direct  Direct // nil if the node only gossips
 
 	// AwaitEvents waits until the Layer has had the membership events so far.
 	AwaitEvents func(context.Context)
@@ -60,6 +61,17 @@ type Node struct {
 	// AwaitWatches waits briefly, until this node and the other members would
 	// see each other's processes exit.
 	AwaitWatches func(context.Context)
+}
+
+// Direct sends a message to each member in one packet, which may be lost. Package direct
+// says when it does. Its methods neither block nor call the Layer.
+type Direct interface {
+	// MaxMessage returns the length of the longest message that Offer may accept.
+	MaxMessage() int
+	// Offer reports whether the message is sent. It must then not be modified any more.
+	Offer(msg []byte) bool
+	// WasMarked reports whether a message that NotifyMsg has got was sent that way.
+	WasMarked(msg []byte) bool
 }
 
 // None is the Layer of a node that has none.
