@@ -81,19 +81,19 @@ func (m *Machine) reachesAll(now time.Time) bool {
 // must see to a call of Take at the Deadline.
 func (m *Machine) Offer(now time.Time, msg []byte) bool {
 	copyTime := timeFor(len(msg)*m.others, m.limits.Bytes)
-	switch {
-	case m.others == 0 || m.others > maxOthers:
+	if m.others == 0 || m.others > maxOthers || len(msg) > m.limits.Longest || copyTime > maxCopyTime {
 		return false
-	case len(msg) > m.limits.Longest || copyTime > maxCopyTime:
-		return false
-	case !m.reachesAll(now) || now.Before(m.restsUntil) || m.isStalled(now):
-		return false
-	case m.bytes.paidAt.After(now) || m.writes.paidAt.After(now):
+	}
+	if m.writes.paidAt.After(now) || m.bytes.paidAt.After(now) {
 		m.restsUntil = now.Add(restTime)
 		return false
 	}
-	m.bytes.spend(now, time.Duration(float64(copyTime)/byteShare), m.limits.Burst)
+	// Refused writes count too, so the rest lasts as long as an import.
 	m.writes.spend(now, timeFor(1, writeRate*max(1, m.limits.Scale)), writeBurst)
+	if now.Before(m.restsUntil) || !m.reachesAll(now) || m.isStalled(now) {
+		return false
+	}
+	m.bytes.spend(now, time.Duration(float64(copyTime)/byteShare), m.limits.Burst)
 	m.link.sent += len(msg) * m.others
 	if len(m.waiting) == 0 {
 		m.waitsSince = now

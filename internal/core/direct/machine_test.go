@@ -53,6 +53,23 @@ func TestUnmarkedMessageNeedsGossip(t *testing.T) {
 	}
 }
 
+func TestRouteRestsUntilImportEnds(t *testing.T) {
+	m, now, taken := newMachine(4), epoch, 0
+	for range 100_000 {
+		if m.Offer(now, write) {
+			taken++
+		}
+		m.Take(now, nil)
+		now = now.Add(100 * time.Microsecond)
+	}
+	if taken > 500 {
+		t.Errorf("the route has taken %d writes of an import, which each cost a further copy", taken)
+	}
+	if !m.Offer(now.Add(restTime), write) {
+		t.Error("the route does not return after the import")
+	}
+}
+
 func TestStalledWritesAreDropped(t *testing.T) {
 	m, resumed := newMachine(4), epoch.Add(time.Hour)
 	m.Offer(epoch, write)

@@ -26,6 +26,10 @@ func (o *Options) MaxMarkedMessage() int {
 	return room.Longest() - 1 // the type byte
 }
 
+// minCompressed is the length of messages from which SendToAll compresses them. Below it,
+// each member would spend CPU time to save fewer bytes than the headers take.
+const minCompressed = 512
+
 // SendToAll sends user messages to several members, in packets with the mark that it
 // encodes only once. It returns the number of packets for all members together. No
 // message may exceed MaxMarkedMessage.
@@ -34,6 +38,9 @@ func (e *Endpoint) SendToAll(to []swim.Target, msgs [][]byte) (packets int) {
 	defer e.buffers.Put(b)
 	b.required = append(b.required, mark)
 	frame := e.frame(b, !slices.ContainsFunc(to, func(t swim.Target) bool { return !t.Checksum }))
+	if lengthOf(msgs) < minCompressed {
+		frame.Compress = nil
+	}
 	for rest := (inOrder{msgs}); rest.Waiting(); {
 		parts := b.packer.Pack(e.Size-frame.Overhead(), b.required, &rest)
 		slices.Reverse(parts[1:]) // receivers deliver the last one first
@@ -52,6 +59,13 @@ func (e *Endpoint) SendToAll(to []swim.Target, msgs [][]byte) (packets int) {
 		}
 	}
 	return packets
+}
+
+func lengthOf(msgs [][]byte) (length int) {
+	for _, msg := range msgs {
+		length += len(msg)
+	}
+	return length
 }
 
 // inOrder is a gossip.Supplier in which no message overtakes an earlier one.
