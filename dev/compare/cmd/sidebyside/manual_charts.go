@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -62,15 +61,20 @@ func latencyByRateChart(page *document) ([]byte, error) {
 	for _, rate := range writeRates {
 		rows, c.Categories = append(rows, rateRow(rate)), append(c.Categories, numfmt.Rounded(rate))
 	}
-	for _, s := range []sender{viaReference, viaOutbox} {
-		standard, standardErr := seriesOfColumn(page, loadTitle, rows, s.name)
-		tuned, tunedErr := seriesOfColumn(page, loadTitle, rows, s.tunedName())
-		if err := errors.Join(standardErr, tunedErr); err != nil {
+	for _, line := range []struct {
+		sender  sender
+		isTuned bool
+	}{{viaReference, false}, {viaReference, true}, {viaOutbox, false}} {
+		column, name := line.sender.name, line.sender.legend()
+		if line.isTuned {
+			column, name = line.sender.tunedName(), name+", tuned"
+		}
+		series, err := seriesOfColumn(page, loadTitle, rows, column)
+		if err != nil {
 			return nil, err
 		}
-		standard.Name, standard.Color = s.legend(), senderColors[s]
-		tuned.Name, tuned.Color, tuned.IsDashed = s.legend()+", tuned", senderColors[s], true
-		c.Series = append(c.Series, standard, tuned)
+		series.Name, series.Color, series.IsDashed = name, senderColors[line.sender], line.isTuned
+		c.Series = append(c.Series, series)
 	}
 	return c.LogLines()
 }

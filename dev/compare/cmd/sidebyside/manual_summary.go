@@ -12,7 +12,6 @@ type headline struct {
 var headlines = []headline{
 	headlineFromRow("Median time until all members have a write", latencyTitle, "5 members", viaOutbox.name),
 	{name: "Median latency under load", ours: underLoad(viaOutbox.name), reference: underLoad(viaReference.tunedName())},
-	{name: "Median latency under load, both tuned", ours: underLoad(viaOutbox.tunedName()), reference: underLoad(viaReference.tunedName())},
 	{name: "Peak writes per second", ours: outboxPeak, reference: referencePeak, higherIsBetter: true},
 	headlineFromRow("Time until all members detect a crash", benchmarkTitle, "kill -9 of one in 10 processes: until all know", oursColumn),
 	headlineFromRow("Packets per write and member", costTitle, "packets", viaOutbox.name),

@@ -89,15 +89,13 @@ func TestUpdateReachesSummaryAndCharts(t *testing.T) {
 func TestLatencyByRateReachesSummaryAndChart(t *testing.T) {
 	figures, _ := latencyFigures(storeRow{members: 5, rounds: 1}, fakeTrial)
 	text, chartDir := updatedCopy(t, figures...)
-	for _, cells := range []string{"| 20 ms | **4.0 ms** |", "| **3.0 ms** | 4.0 ms |"} {
-		if !strings.Contains(text, cells) {
-			t.Errorf("the summary lacks %s", cells)
-		}
+	if cells := "| 20 ms | **4.0 ms** |"; !strings.Contains(text, cells) {
+		t.Errorf("the summary lacks %s", cells)
 	}
 	image := readText(t, chartDir, "latency-by-rate.svg")
 	for label, want := range map[string]int{
-		"20 ms": len(writeRates), "3.0 ms": len(writeRates), "4.0 ms": len(writeRates), "160 ms": 2, overloaded: 1,
-		"this library (Outbox)": 1, "this library (Outbox), tuned": 1,
+		"20 ms": len(writeRates), "4.0 ms": len(writeRates), "160 ms": 2, overloaded: 1,
+		"this library (Outbox)": 1, "hashicorp/memberlist, tuned": 1,
 	} {
 		if got := strings.Count(image, ">"+label+"<"); got != want {
 			t.Errorf("the chart has %q %d times, want %d", label, got, want)

@@ -11,7 +11,7 @@ import (
 )
 
 // writeRates are the writes per second in the experiment latency. Between 50 and
-// 100, a member with default settings begins to collect broadcasts.
+// 100, the reference with default settings becomes overloaded.
 var writeRates = []float64{20, 50, 100, 200, 1000, 3000}
 
 // overloaded stands for the figures of a cluster that did not keep up with the writes.
@@ -20,14 +20,11 @@ const overloaded = "overloaded"
 // tunedName heads the column of a sender with tuned settings.
 func (s sender) tunedName() string { return s.name + ", tuned" }
 
-// latencyContenders returns the Outbox and the reference, each with default and with
-// tuned settings. The reference is fastest without compression.
+// latencyContenders returns the Outbox, and the reference with default and with tuned
+// settings. The reference is fastest without compression.
 func (r storeRow) latencyContenders() []contender {
-	raised := r.defaultSetups(viaOutbox)
-	raised[0].BroadcastRate = 8 << 20
 	return []contender{
 		{viaOutbox.name, r.defaultSetups(viaOutbox)},
-		{viaOutbox.tunedName(), raised},
 		{viaReference.name, r.defaultSetups(viaReference)},
 		{viaReference.tunedName(), r.setups(forRate, harness.Reference, false)},
 	}

@@ -15,8 +15,6 @@ import (
 func fakeTrial(s Setup, rate float64) (rateTrial, error) {
 	trial := rateTrial{rate: rate, latency: missed, cpu: 70 * time.Microsecond, packets: 2.5}
 	switch {
-	case s.Outbox && s.BroadcastRate == 8<<20:
-		trial.latency = 3 * time.Millisecond
 	case s.Outbox:
 		trial.latency = 20 * time.Millisecond
 	case s.GossipInterval > 0 && !s.Compress:
@@ -39,11 +37,11 @@ func TestLatencyTables(t *testing.T) {
 	}
 	tables := tablesOf(figures).String()
 	for _, line := range []string{
-		"| Median latency, 5 members | Outbox | Outbox, tuned | hashicorp/memberlist | hashicorp/memberlist, tuned |",
-		"| 50 writes/s | 20 ms | 3.0 ms | 160 ms | 4.0 ms |",
-		"| 3,000 writes/s | 20 ms | 3.0 ms | overloaded | 4.0 ms |",
-		"| 100 writes/s | 70 µs | 70 µs | overloaded | 70 µs |",
-		"| 100 writes/s | 2.5 | 2.5 | overloaded | 2.5 |",
+		"| Median latency, 5 members | Outbox | hashicorp/memberlist | hashicorp/memberlist, tuned |",
+		"| 50 writes/s | 20 ms | 160 ms | 4.0 ms |",
+		"| 3,000 writes/s | 20 ms | overloaded | 4.0 ms |",
+		"| 100 writes/s | 70 µs | overloaded | 70 µs |",
+		"| 100 writes/s | 2.5 | overloaded | 2.5 |",
 	} {
 		if !strings.Contains(tables, line) {
 			t.Errorf("the line %s is not in\n%s", line, tables)
@@ -55,7 +53,7 @@ func TestLatencyIsTheMedianOfTheRounds(t *testing.T) {
 	latencies := []time.Duration{missed, time.Millisecond, 2 * time.Millisecond} // of the first cell
 	figures, _ := latencyFigures(storeRow{members: 5, rounds: 3}, func(s Setup, rate float64) (rateTrial, error) {
 		trial, err := fakeTrial(s, rate)
-		if s.Outbox && s.BroadcastRate == 0 && len(latencies) > 0 {
+		if s.Outbox && len(latencies) > 0 {
 			trial.latency, latencies = latencies[0], latencies[1:]
 		}
 		return trial, err
