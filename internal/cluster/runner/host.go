@@ -50,6 +50,7 @@ type Votes interface {
 // VoterMemory knows whether a voter has all that its previous processes have confirmed.
 // Its methods get the name of the shards.
 type VoterMemory interface {
+	// IsIntact reports whether its data directory shows that it has.
 	IsIntact(name string) bool
 	// NoteIntact records that the voter has caught up.
 	NoteIntact(name string)
