@@ -2,10 +2,15 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // visitor uses the demo as its page does.
@@ -34,8 +39,7 @@ func visit(t *testing.T, size int, f func(*testing.T, visitor)) {
 	})
 }
 
-// do runs steps such as "kill 2; 30s". Each is a command, which must not keep the
-// page waiting, or a time to wait.
+// do runs steps such as "kill 2; 30s". Each is a command, or a time to wait.
 func (v visitor) do(steps string) {
 	v.t.Helper()
 	for step := range strings.SplitSeq(steps, "; ") {
@@ -43,15 +47,24 @@ func (v visitor) do(steps string) {
 			time.Sleep(d)
 			continue
 		}
-		begun := time.Now()
 		cmd, err := parseCommand(step)
 		if err == nil {
-			v.web.do(v.t.Context(), func(s *app) { err = s.execute(cmd) })
+			err = v.try(cmd)
 		}
-		if took := time.Since(begun); err != nil || took > 250*time.Millisecond {
-			v.t.Fatalf("%s took %v, with the error %v", step, took, err)
+		if err != nil {
+			v.t.Fatalf("%s: %v", step, err)
 		}
 	}
+}
+
+// try executes a command, which must not keep the page waiting.
+func (v visitor) try(cmd command) (err error) {
+	begun := time.Now()
+	v.web.do(v.t.Context(), func(s *app) { err = s.execute(cmd) })
+	if took := time.Since(begun); took > 250*time.Millisecond {
+		v.t.Errorf("%s %v blocks the page for %v", cmd.verb, cmd.nodes, took)
+	}
+	return err
 }
 
 func (v visitor) view() (data clusterView) {
@@ -193,6 +206,41 @@ func TestAllNodesAreKilled(t *testing.T) {
 			if len(names) != 1 {
 				t.Errorf("after the restart, shard %d runs on %v", shard, names)
 			}
+		}
+	})
+}
+
+// A visitor presses any buttons. When the network is whole and no node is paused,
+// the page must show each node as it is.
+func TestRandomVisit(t *testing.T) {
+	longtest.Require(t)
+	visit(t, 4, func(t *testing.T, v visitor) {
+		random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
+		for range 30 {
+			data := v.view()
+			i := random.IntN(len(data.Nodes))
+			choices := []string{"add", "heal", fmt.Sprint("partition ", i+1)}
+			for _, verb := range data.Nodes[i].Commands {
+				choices = append(choices, fmt.Sprint(verb, " ", i+1), fmt.Sprint(verb, " ", i+1))
+			}
+			if cmd, err := parseCommand(choices[random.IntN(len(choices))]); err == nil { // a write lacks its color
+				v.try(cmd) // some are refused, such as a heal without a partition
+			}
+			time.Sleep(time.Duration(random.ExpFloat64() * float64(3*time.Second)))
+		}
+		v.try(command{verb: "heal"})
+		for i := range v.view().Nodes {
+			v.try(command{verb: "continue", nodes: []int{i + 1}})
+		}
+		v.do("add; add; 90s")
+		data := v.view()
+		for _, n := range data.Nodes {
+			if (n.Opinion == "alive") != (n.Status == running) || n.Status == leaving {
+				t.Errorf("%s, and the page shows it as %q", n.Sentence, n.Opinion)
+			}
+		}
+		if data.Summary != allAgree || slices.ContainsFunc(data.Shards[:], func(names []string) bool { return len(names) != 1 }) {
+			t.Errorf("the page says %q, and the shards run on %v", data.Summary, data.Shards)
 		}
 	})
 }
