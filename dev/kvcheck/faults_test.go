@@ -24,6 +24,7 @@ var faults = []fault{
 	{"partition", false, (*world).partition},
 	{"churn", false, (*world).churn},
 	{"lossy", false, (*world).losePackets},
+	{"no-streams", false, (*world).blockStreams},
 	{"stall", false, (*world).stall},
 	{"rivals", false, (*world).rivals},
 	{"double", false, (*world).double},
@@ -135,6 +136,33 @@ func (w *world) losePackets() {
 	w.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Jitter: 300 * time.Millisecond, Loss: 0.2})
 	w.sleep(3, 8)
 	w.heal()
+}
+
+// blockStreams lets a host lag, and then restores only its packets. Another host stops, so
+// the first one gets shards whose state it cannot fetch.
+func (w *world) blockStreams() {
+	order := w.shuffled(w.hosts)
+	lagging, stopping := order[0], order[1]
+	w.isolate(lagging)
+	w.writeAll(stopping)
+	w.sleep(0.1, 0.5)
+	w.logf("block the streams of %s", lagging.name)
+	packetsOnly := healthy
+	packetsOnly.Refuse = 1
+	for _, other := range append(order[1:], w.client) {
+		w.net.Link(lagging.name, other.name).Set(packetsOnly)
+		w.net.Link(other.name, lagging.name).Set(packetsOnly)
+		w.net.Break(lagging.name, other.name)
+	}
+	if w.flip() {
+		w.kill(stopping)
+	} else {
+		w.shutDown(stopping.process, true)
+	}
+	w.sleep(8, 14)
+	w.heal()
+	w.start(stopping)
+	w.awaitStart(stopping)
 }
 
 // stall pauses a process. What is sent to it arrives late, and its own calls continue
