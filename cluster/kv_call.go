@@ -14,7 +14,7 @@ import (
 	"github.com/memberlist/memberlist/internal/util/text"
 )
 
-// kvQuery carries a kv.Request, and a kv.Response.
+// kvQuery carries some kv.Calls, and their kv.Responses.
 var kvQuery = ShardQuery[[]byte, []byte]{Name: "kv"}
 
 // maxKVValue is the length of the longest encoded value. It leaves room for the
@@ -30,9 +30,10 @@ func (s *kvStore) call(ctx context.Context, key string, req kv.Request) (kv.Stat
 	req.TTL = min(req.TTL, kv.MaxTTL)
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
-	isInDoubt := false
+	isInDoubt, isConcurrent := false, s.calls.Add(1) > 1
+	defer s.calls.Add(-1)
 	for retries := 0; ; retries++ {
-		a := s.try(ctx, key, req)
+		a := s.try(ctx, kv.Call{Key: key, Request: req}, isConcurrent && retries == 0)
 		isInDoubt = isInDoubt || a.mayHaveChanged
 		if a.canRetry {
 			ended := s.backOff(ctx, retries)
@@ -71,29 +72,42 @@ type kvAttempt struct {
 	canRetry       bool // another attempt may succeed, and cannot apply a change twice
 }
 
-// try sends a request once.
-func (s *kvStore) try(ctx context.Context, key string, req kv.Request) kvAttempt {
+// try sends a call once.
+func (s *kvStore) try(ctx context.Context, c kv.Call, mayShare bool) kvAttempt {
 	if err := s.shards.check(); err != nil {
 		return kvAttempt{err: err}
 	}
-	var resp kv.Response
-	answer, err := kvQuery.Call(ctx, s.shards, key, req.Encode())
-	if err == nil {
-		resp, err = kv.DecodeResponse(answer)
+	send := s.send
+	if mayShare {
+		send = s.sendBatched
 	}
-	isIdempotent := req.Op == kv.Get || req.Op == kv.Touch
+	resp, err := send(ctx, c)
+	isIdempotent := c.Op == kv.Get || c.Op == kv.Touch
 	switch {
 	case promisesNoRun(err):
 		return kvAttempt{err: err}
 	case err != nil:
 		isLost := errors.Is(err, ErrMemberGone) || errors.Is(err, ErrNoResponse)
-		return kvAttempt{err: err, mayHaveChanged: req.Op != kv.Get, canRetry: isLost && isIdempotent}
+		return kvAttempt{err: err, mayHaveChanged: c.Op != kv.Get, canRetry: isLost && isIdempotent}
 	case resp.Status == kv.Uncertain:
 		return kvAttempt{err: s.ownerError(resp), mayHaveChanged: true, canRetry: isIdempotent}
 	case resp.Status == kv.Unavailable, resp.Status == kv.Refused:
 		return kvAttempt{err: s.ownerError(resp), canRetry: resp.Status == kv.Unavailable}
 	}
 	return kvAttempt{state: resp.State, err: kvErrors[resp.Status]}
+}
+
+// send sends a call in a request of its own. The errors are those of ShardQuery.Call.
+func (s *kvStore) send(ctx context.Context, c kv.Call) (kv.Response, error) {
+	answer, err := kvQuery.Call(ctx, s.shards, c.Key, kv.EncodeCalls(c))
+	if err != nil {
+		return kv.Response{}, err
+	}
+	responses, err := kv.DecodeResponses(answer, 1)
+	if err != nil {
+		return kv.Response{}, err
+	}
+	return responses[0], nil
 }
 
 // kvErrors has the errors of the outcomes that need no text.

@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -69,6 +70,9 @@ type kvStore struct {
 	opts   KVOptions
 	shards *Shards
 	data   handle // unused on a client
+
+	calls   atomic.Int32 // in progress
+	batches kvBatches
 }
 
 // kvShards is the number of shards of each KV. It spreads the keys evenly over
@@ -174,7 +178,7 @@ func (s *kvStore) open() error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	s.data.space.HasOwners = true
+	s.data.space.SetOwned(s.opts.Voters)
 	context.AfterFunc(n.started, func() {
 		n.tasks.Go(func() { _ = s.shards.Run(context.Background(), s.own) }) // it fails only after Close
 	})

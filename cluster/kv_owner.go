@@ -4,9 +4,11 @@ package cluster
 // kv has the rules.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/kv"
@@ -19,36 +21,88 @@ func (s *kvStore) own(ctx context.Context, shard Shard) {
 	<-ctx.Done()
 }
 
-// serve is the handler of kvQuery.
-func (s *kvStore) serve(ctx context.Context, key string, request []byte) ([]byte, error) {
-	req, err := kv.DecodeRequest(request)
+// serve is the handler of kvQuery. admitted is the key for which it was admitted.
+func (s *kvStore) serve(ctx context.Context, admitted string, request []byte) ([]byte, error) {
+	calls, err := kv.DecodeCalls(request)
 	if err != nil {
 		return nil, err
 	}
-	return s.respond(ctx, key, req).Encode(), nil
+	running := make([]kvRunning, len(calls))
+	for i, c := range calls {
+		running[i].ctx = ctx
+		if c.Key != admitted {
+			pass := s.shards.runner.AdmitAlso(kvQuery.Name, c.Key)
+			if pass == nil {
+				running[i].Response = kv.Failure(kv.Unavailable, ErrNotAdmitted)
+				continue
+			}
+			defer pass.Release()
+			running[i].ctx = pass.Context(ctx)
+		}
+		running[i].Step, running[i].hasRun = s.run(running[i].ctx, c)
+	}
+	return kv.EncodeResponses(s.confirm(ctx, running)...), nil
 }
 
-// respond runs a request, and waits until its result is durable. A read waits too,
-// because the value may be unconfirmed, or the lease may have expired.
-func (s *kvStore) respond(ctx context.Context, key string, req kv.Request) kv.Response {
+// kvRunning is a call on its owner.
+type kvRunning struct {
+	kv.Step
+	ctx    context.Context // has the lease of the key's shard
+	hasRun bool            // otherwise Response is final
+}
+
+// run runs a call on this replica, or returns the reason why it cannot.
+func (s *kvStore) run(ctx context.Context, c kv.Call) (_ kv.Step, hasRun bool) {
 	if err := s.checkAlone(); err != nil {
-		return kv.Failure(kv.Refused, err)
+		return kv.Step{Response: kv.Failure(kv.Refused, err)}, false
 	}
-	step, err := s.apply(ctx, key, req)
-	switch {
+	switch step, err := s.apply(ctx, c.Key, c.Request); {
 	case errors.Is(err, ErrFull):
-		return kv.Response{Status: kv.Full}
+		return kv.Step{Response: kv.Response{Status: kv.Full}}, false
 	case err != nil:
-		return kv.Failure(kv.Unavailable, err)
-	}
-	switch err := s.data.syncAsOwner(ctx); {
-	case err == nil:
-		return step.Response
-	case step.IsChange:
-		return kv.Failure(kv.Uncertain, err)
+		return kv.Step{Response: kv.Failure(kv.Unavailable, err)}, false
 	default:
-		return kv.Failure(kv.Unavailable, err)
+		return step, true
 	}
+}
+
+// confirm waits until the results of some calls are durable, and returns their responses.
+// A read waits too, because the value may be unconfirmed, or the lease may have expired.
+func (s *kvStore) confirm(ctx context.Context, calls []kvRunning) []kv.Response {
+	var notDurable error
+	if slices.ContainsFunc(calls, func(c kvRunning) bool { return c.hasRun }) {
+		notDurable = s.data.syncAsOwner(ctx)
+	}
+	responses, room := make([]kv.Response, len(calls)), maxKVValue
+	for i, c := range calls {
+		switch err := cmp.Or(notDurable, s.checkLease(c.ctx)); {
+		case !c.hasRun:
+			responses[i] = c.Response
+		case err != nil:
+			responses[i] = c.Failure(err)
+		case len(c.Response.Value) > max(room, maxCounter):
+			responses[i] = c.Failure(errNoRoomInResponse)
+		default:
+			responses[i], room = c.Response, room-len(c.Response.Value)
+		}
+	}
+	return responses
+}
+
+// maxCounter is the length of the longest counter. It always has room in a response,
+// because an Add cannot be sent again.
+const maxCounter = len("-9223372036854775808")
+
+var errNoRoomInResponse = errors.New("the value needs a request of its own")
+
+// checkLease returns an error if another member may own the shard of a call.
+func (s *kvStore) checkLease(ctx context.Context) error {
+	lease, hasVoters := s.node.serving.group.OwnLease(ctx)
+	if !hasVoters {
+		return nil
+	}
+	_, err := lease.CheckWrite(s.node.clock.now().Now)
+	return err
 }
 
 // checkAlone returns an error if a KV for one member runs on several.

@@ -1,8 +1,16 @@
 package kvcheck
 
 import (
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // planted are faults of the test's own program and hosts, which a KV does not survive.
@@ -27,4 +35,48 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 			t.Errorf("100 histories with %+v are linearizable", p)
 		})
 	}
+}
+
+// Each case changes one line of the library, and runs TestHistories with that.
+func TestRemovedSafeguardsAreFound(t *testing.T) {
+	const confirm = "func(c kvRunning) bool { return c.hasRun }"
+	for name, c := range map[string]struct{ fault, old, new string }{
+		"inherited entries stay":  {"rivals", "owned.isInherited || hasExpired", "hasExpired"},
+		"reads do not wait":       {"rivals", confirm, "func(c kvRunning) bool { return c.MustWrite }"},
+		"writes do not wait":      {"partition", confirm, "func(c kvRunning) bool { return !c.MustWrite }"},
+		"no change is uncertain":  {"lossy", "c.Failure(err)", "kv.Failure(kv.Unavailable, err)"},
+		"values expire too early": {"crash", "step.Next.Stored(), step.Next.TTL", "step.Next.Stored(), step.Next.TTL/2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			overlay := overlayWith(t, "../../cluster/kv_owner.go", c.old, c.new)
+			if !longtest.Exploring() {
+				t.Skipf("set %s to rebuild the library", longtest.ExploreEnv)
+			}
+			cmd := exec.Command("go", "test", "-overlay", overlay, "-failfast", "-run", "TestHistories$", ".", "-fault", c.fault, "-histories", "300")
+			if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), notLinearizable) {
+				t.Errorf("no violation was found:\n%s", out)
+			}
+		})
+	}
+}
+
+// overlayWith returns a file for the flag -overlay that replaces a text in a source file.
+func overlayWith(t *testing.T, name, old, new string) string {
+	path, err := filepath.Abs(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	source, err := os.ReadFile(path)
+	if strings.Count(string(source), old) != 1 {
+		t.Fatalf("%s does not contain %q once: %v", name, old, err)
+	}
+	dir := t.TempDir()
+	changed, overlay := filepath.Join(dir, "changed.go"), filepath.Join(dir, "overlay.json")
+	replacements, err := json.Marshal(map[string]map[string]string{"Replace": {path: changed}})
+	err = errors.Join(err, os.WriteFile(overlay, replacements, 0o600),
+		os.WriteFile(changed, []byte(strings.Replace(string(source), old, new, 1)), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return overlay
 }

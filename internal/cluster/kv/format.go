@@ -28,30 +28,47 @@ var ErrMalformed = errors.New("malformed data of a KV")
 // below that of a map.
 const MaxTTL = 30 * 365 * 24 * time.Hour
 
-// maxHead is the longest encoding of a message without its value.
-const maxHead = 1 + 4*binary.MaxVarintLen64
+// MaxCalls is the highest number of calls in a message.
+const MaxCalls = 64
 
-// Encode returns the operation, the numbers as varints, and the value.
-func (r Request) Encode() []byte {
-	b := append(make([]byte, 0, maxHead+len(r.Value)), byte(r.Op))
-	for _, n := range [...]uint64{uint64(r.TTL), r.Revision, uint64(r.N), uint64(r.Limit)} {
-		b = binary.AppendUvarint(b, n)
-	}
-	return append(b, r.Value...)
+// usualHead is enough for most calls and responses, besides their keys and values.
+const usualHead = 32
+
+// Call is a request for a key.
+type Call struct {
+	Key string
+	Request
 }
 
-// DecodeRequest is the reverse of Request.Encode.
-func DecodeRequest(b []byte) (Request, error) {
-	in := field.NewReader(b)
-	r := Request{
-		Op: Op(in.Byte()), TTL: time.Duration(in.UvarintUpTo(uint64(MaxTTL))), Revision: in.Uvarint(),
-		N: int64(in.Uvarint()), Limit: int64(in.Uvarint()),
+// EncodeCalls returns a message with 1 to MaxCalls calls. Each has its operation, its
+// numbers as varints, and its key and value, which their lengths precede.
+func EncodeCalls(calls ...Call) []byte {
+	b := make([]byte, 0, len(calls)*(usualHead+len(calls[0].Key)+len(calls[0].Value)))
+	for _, c := range calls {
+		b = append(b, byte(c.Op))
+		for _, n := range [...]uint64{uint64(c.TTL), c.Revision, uint64(c.N), uint64(c.Limit)} {
+			b = binary.AppendUvarint(b, n)
+		}
+		b = field.AppendString(field.AppendString(b, c.Key), c.Value)
 	}
-	if in.Failed() {
-		return Request{}, ErrMalformed
+	return b
+}
+
+// DecodeCalls is the reverse of EncodeCalls.
+func DecodeCalls(b []byte) (calls []Call, err error) {
+	for in := field.NewReader(b); len(calls) == 0 || !in.Empty(); {
+		r := Request{
+			Op: Op(in.Byte()), TTL: time.Duration(in.UvarintUpTo(uint64(MaxTTL))), Revision: in.Uvarint(),
+			N: int64(in.Uvarint()), Limit: int64(in.Uvarint()),
+		}
+		key := in.String(field.NoLimit)
+		r.Value = in.String(field.NoLimit)
+		if in.Failed() || len(calls) == MaxCalls {
+			return nil, ErrMalformed
+		}
+		calls = append(calls, Call{key, r})
 	}
-	r.Value = string(in.Rest())
-	return r, nil
+	return calls, nil
 }
 
 // Response is the outcome of a request, and the state of the key afterwards. With
@@ -61,28 +78,37 @@ type Response struct {
 	State
 }
 
+// maxReason is the length of the longest text in a response.
+const maxReason = 512
+
 // Failure returns a response with the text of an error.
 func Failure(status Status, reason error) Response {
-	return Response{status, State{Value: reason.Error()}}
+	text := reason.Error()
+	return Response{status, State{Value: strings.ToValidUTF8(text[:min(len(text), maxReason)], "")}}
 }
 
-// Encode returns the status, the numbers as varints, and the value.
-func (r Response) Encode() []byte {
-	b := append(make([]byte, 0, maxHead+len(r.Value)), byte(r.Status))
-	b = binary.AppendUvarint(b, r.Revision)
-	b = binary.AppendUvarint(b, uint64(r.TTL))
-	return append(b, r.Value...)
-}
-
-// DecodeResponse is the reverse of Response.Encode.
-func DecodeResponse(b []byte) (Response, error) {
-	in := field.NewReader(b)
-	r := Response{Status(in.Byte()), State{Revision: in.Uvarint(), TTL: time.Duration(in.UvarintUpTo(2 * uint64(MaxTTL)))}}
-	if in.Failed() || r.Status < OK || r.Status > Uncertain {
-		return Response{}, ErrMalformed
+// EncodeResponses returns a message with the response to each call. Each has its status,
+// its numbers as varints, and its value, which its length precedes.
+func EncodeResponses(responses ...Response) []byte {
+	b := make([]byte, 0, len(responses)*usualHead)
+	for _, r := range responses {
+		b = binary.AppendUvarint(append(b, byte(r.Status)), r.Revision)
+		b = field.AppendString(binary.AppendUvarint(b, uint64(r.TTL)), r.Value)
 	}
-	r.Value = string(in.Rest())
-	return r, nil
+	return b
+}
+
+// DecodeResponses is the reverse of EncodeResponses, for a known number of calls.
+func DecodeResponses(b []byte, calls int) ([]Response, error) {
+	in, responses := field.NewReader(b), make([]Response, calls)
+	for i := range responses {
+		r := Response{Status(in.Byte()), State{in.Uvarint(), time.Duration(in.UvarintUpTo(2 * uint64(MaxTTL))), in.String(field.NoLimit)}}
+		if in.Failed() || r.Status < OK || r.Status > Uncertain {
+			return nil, ErrMalformed
+		}
+		responses[i] = r
+	}
+	return responses, nil
 }
 
 // revisionSize is the length of the revision that begins a stored value.

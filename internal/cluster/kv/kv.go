@@ -98,6 +98,14 @@ func (r Request) Handle(old State, isUnsettled bool, revision uint64) Step {
 	return Step{Response: resp, Next: next, IsChange: isChange, MustWrite: isChange || isUnsettled}
 }
 
+// Failure returns the response to a step whose result cannot be confirmed or sent.
+func (s Step) Failure(reason error) Response {
+	if s.IsChange {
+		return Failure(Uncertain, reason)
+	}
+	return Failure(Unavailable, reason)
+}
+
 var errUnknownOp = errors.New("the key's owner does not know the operation")
 
 // apply returns the state of a key after a request.

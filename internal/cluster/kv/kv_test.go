@@ -2,6 +2,7 @@ package kv
 
 import (
 	"math"
+	"slices"
 	"testing"
 	"time"
 )
@@ -59,8 +60,8 @@ func TestUnknownOperationWritesNothing(t *testing.T) {
 // Members of different versions exchange these bytes, and disks keep them.
 func TestFormats(t *testing.T) {
 	for want, got := range map[string]string{
-		"\x08\x01\x02\x03\x04v":             string(Request{Add, 1, 2, 3, 4, "v"}.Encode()),
-		"\x03\x02\x01v":                     string(Response{Conflict, State{2, 1, "v"}}.Encode()),
+		"\x08\x01\x02\x03\x04\x01k\x01v":    string(EncodeCalls(Call{"k", Request{Add, 1, 2, 3, 4, "v"}})),
+		"\x03\x02\x01\x01v":                 string(EncodeResponses(Response{Conflict, State{2, 1, "v"}})),
 		"\x00\x00\x00\x00\x00\x00\x01\x02v": State{Revision: 0x102, Value: "v"}.Stored(),
 		"\x00kv/sessions":                   MapName("sessions"),
 	} {
@@ -72,30 +73,31 @@ func TestFormats(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte{})
-	f.Add(Request{Op: Add, TTL: MaxTTL, N: math.MinInt64, Limit: -1}.Encode())
-	f.Add(Request{Op: Touch, TTL: MaxTTL}.Encode())
-	f.Add(Response{OK, State{math.MaxUint64, time.Second, "value"}}.Encode())
+	f.Add(EncodeCalls(Call{"k", Request{Op: Add, TTL: MaxTTL, N: math.MinInt64, Limit: -1}}, Call{"", Request{Op: Touch, TTL: MaxTTL}}))
+	f.Add(EncodeResponses(Response{OK, State{math.MaxUint64, time.Second, "value"}}, Response{Status: Full}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		old := Load(string(b), time.Second)
 		if old.Exists() && old.Stored() != string(b) {
 			t.Errorf("%+v is stored as %q", old, old.Stored())
 		}
-		if r, err := DecodeResponse(b); err == nil {
-			wantResponse(t, r)
+		if responses, err := DecodeResponses(b, 2); err == nil {
+			wantResponses(t, responses...)
 		}
-		r, err := DecodeRequest(b)
+		calls, err := DecodeCalls(b)
 		if err != nil {
 			return
 		}
-		if again, err := DecodeRequest(r.Encode()); again != r || err != nil {
-			t.Errorf("%+v becomes %+v, %v", r, again, err)
+		if again, err := DecodeCalls(EncodeCalls(calls...)); !slices.Equal(again, calls) || err != nil {
+			t.Errorf("%+v becomes %+v, %v", calls, again, err)
 		}
-		wantResponse(t, r.Handle(old, false, 1).Response)
+		for _, c := range calls {
+			wantResponses(t, c.Handle(old, false, 1).Response)
+		}
 	})
 }
 
-func wantResponse(t *testing.T, r Response) {
-	if again, err := DecodeResponse(r.Encode()); again != r || err != nil {
-		t.Errorf("%+v becomes %+v, %v", r, again, err)
+func wantResponses(t *testing.T, responses ...Response) {
+	if again, err := DecodeResponses(EncodeResponses(responses...), len(responses)); !slices.Equal(again, responses) || err != nil {
+		t.Errorf("%+v becomes %+v, %v", responses, again, err)
 	}
 }

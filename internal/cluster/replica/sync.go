@@ -197,7 +197,7 @@ func (m *Member) receiveHandoverHashes(sp *Space, msg *format.Message) {
 // probably gossiped, too. This member must pass them on now, because they are no
 // longer new when their broadcast arrives.
 func (m *Member) overtakesGossip(sp *Space, msg *format.Message) bool {
-	return msg.Push && msg.Entries.Len() <= m.MaxBroadcast && !sp.Burst.Lasts(m.now)
+	return msg.Push && !sp.HasOwners && msg.Entries.Len() <= m.MaxBroadcast && !sp.Burst.Lasts(m.now)
 }
 
 // admitHandover returns false if a message asks this member to confirm changes

@@ -19,6 +19,7 @@ func (e *Endpoint) CallSelf(ctx context.Context, query string, value []byte) ([]
 	defer cancel()
 	done := make(chan result, 1)
 	go func() {
+		growStack()
 		defer h.places.leave(t)
 		res := e.run(ctx, h, e.opts.Self, r)
 		res.value = bytes.Clone(res.value)

@@ -6,7 +6,7 @@ package rpc
 //
 //go:noinline
 func growStack() {
-	var frame [1536]byte // too large for a stack of 2 KiB, but not for one of 4
+	var frame [4096]byte // too large for a stack of 4 KiB, but not for one of 8
 	keepFrame(frame[:])
 }
 

@@ -226,3 +226,35 @@ func TestNames(t *testing.T) {
 		}
 	})
 }
+
+// Concurrent calls share requests, whose responses cannot hold all of these values.
+func TestConcurrentReadsOfLargeValues(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		kv, _ := startAlone[string](f, cluster.Options{})
+		valueOf := func(key string) string { return key + strings.Repeat("v", 999_000) }
+		forKeys(func(key string) { want(t, errOf(kv.Put(t.Context(), key, valueOf(key), time.Minute)), nil) })
+		forKeys(func(key string) {
+			if item, err := kv.Touch(t.Context(), key, time.Hour); item.Value != valueOf(key) || err != nil {
+				t.Errorf("key %s: got %d bytes, and %v", key, len(item.Value), err)
+			}
+			if item, err := kv.Create(t.Context(), key, "", 0); item.Value != valueOf(key) || err != cluster.ErrConflict {
+				t.Errorf("key %s: got %d bytes, and %v", key, len(item.Value), err)
+			}
+		})
+	})
+}
+
+func TestCanceledCallFailsNoOtherCall(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		a, _, _ := f.startVoters(cluster.Options{})
+		forKeys(func(key string) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond) // less than a round trip
+			defer cancel()
+			if key[len(key)-1]%2 == 0 {
+				want(t, errOf(a.Add(ctx, key, 1, 0)), cluster.ErrUncertain)
+			} else {
+				want(t, errOf(a.Add(t.Context(), key, 1, 0)), nil)
+			}
+		})
+	})
+}

@@ -208,3 +208,58 @@ func TestAllowSplitBrainNeedsNoMajority(t *testing.T) {
 		wantCounts(t, a, 2)
 	})
 }
+
+// A handoff is quick only if the next owner has most keys already.
+func TestAllMembersGetEachChangeSoon(t *testing.T) {
+	for _, names := range [][]string{voters, {"a", "b", "c", "d"}} {
+		t.Run(fmt.Sprint(len(names)), func(t *testing.T) {
+			run(t, func(t *testing.T, f *fleet) {
+				var kv *cluster.KV[string]
+				var nodes []*cluster.Node
+				for _, name := range names {
+					nodes = append(nodes, f.node(name, f.seeded(cluster.Options{})))
+					kv = cluster.OpenKV[string](nodes[len(nodes)-1], "values", withVoters)
+				}
+				f.start(nodes...)
+				for i, size := range []int{1, 20_000} {
+					forKeys(func(key string) {
+						want(t, errOf(kv.Put(t.Context(), fmt.Sprint(i, key), strings.Repeat("v", size), 0)), nil)
+					})
+					time.Sleep(100 * time.Millisecond)
+					for _, node := range nodes {
+						if got := node.Inspect(0)[0].Len; got != (i+1)*keys {
+							t.Errorf("values of %d bytes: %s has %d keys, want %d", size, node.Self().Name, got, (i+1)*keys)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+// A request, two pushes, two receipts and a response suffice, so nothing is gossiped.
+func TestChangeAmongVotersTakesFewPackets(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		a, b, c := f.startVoters(cluster.Options{})
+		const calls = 200
+		packetsDuring := func(call func(key string)) (packets uint64) {
+			sent := func() (sum uint64) {
+				for _, m := range []counting{a, b, c} {
+					sum += m.node.Memberlist().Stats().Packets.Out
+				}
+				return sum
+			}
+			before := sent()
+			for i := range calls {
+				call(fmt.Sprint(i))
+				time.Sleep(50 * time.Millisecond)
+			}
+			return sent() - before
+		}
+		idle := packetsDuring(func(string) {})
+		busy := packetsDuring(func(key string) { want(t, errOf(a.Add(t.Context(), key, 1, 0)), nil) })
+		if each := float64(busy-idle) / calls; each > 6.5 {
+			t.Errorf("a call takes %.1f packets", each)
+		}
+	})
+}

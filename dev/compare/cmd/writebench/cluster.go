@@ -29,6 +29,7 @@ func (s *clusterStore) start(ctx context.Context, keys int, dir string) error {
 		conf := memberlist.DefaultLANConfig()
 		conf.Name, conf.LogOutput = name, io.Discard
 		conf.BindAddr, conf.BindPort = "127.0.0.1", 0
+		conf.MayStartEmpty = true // no cluster is running yet
 		opts := cluster.Options{Seeds: discover.Static(seeds...)}
 		if dir != "" {
 			opts.Dir = filepath.Join(dir, name)
