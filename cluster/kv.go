@@ -35,7 +35,8 @@ var (
 //
 // Each call runs on the member that owns the key, and returns when a majority of the
 // voters has what it has written or read. It waits through handoffs and failovers
-// until ctx is done, or for 10 seconds if ctx has no deadline. [Node.Drain] and
+// until ctx is done, or for 10 seconds if ctx has no deadline. But a change that was
+// already sent to an owner that fails returns [ErrUncertain]. [Node.Drain] and
 // [Node.Close] hand a member's keys off.
 //
 // Values are encoded as in a Map. A key has at most 255 bytes, and an encoded value
@@ -64,8 +65,8 @@ func (s *KV[T]) Get(ctx context.Context, key string) (Item[T], error) {
 }
 
 // Touch is like Get, and lets the value live for at least ttl from now, which must be
-// positive. It never shortens a TTL, and keeps the revision. It adds up to a
-// sixteenth, so that frequent calls need not write the value again.
+// positive. It never shortens a TTL, and keeps the revision. It may extend the TTL
+// by up to ttl/16 more, so that frequent calls need not write the value again.
 func (s *KV[T]) Touch(ctx context.Context, key string, ttl time.Duration) (Item[T], error) {
 	if ttl == 0 {
 		return Item[T]{}, errors.New("cluster: the ttl of Touch is 0, but must be positive")
@@ -107,25 +108,38 @@ func (s *KV[T]) Update(ctx context.Context, key string, f func(old T) (T, error)
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	for conflicts := 0; ; conflicts++ {
-		old, err := s.opened().call(ctx, key, kv.Request{Op: kv.Get})
-		if err != nil {
-			return Item[T]{}, err
+		item, isConflict, err := s.tryUpdate(ctx, key, f)
+		if isConflict {
+			if err = s.store.backOff(ctx, conflicts); err == nil {
+				continue
+			}
 		}
-		v, data, err := updated(old.Value, f)
-		if err != nil {
-			return Item[T]{}, err
+		if (isConflict || conflicts > 0) && ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+			err = fmt.Errorf("cluster: other calls keep changing the key: %w", err)
 		}
-		next, err := s.store.call(ctx, key, kv.Request{Op: kv.CompareAndSwap, Revision: old.Revision, Value: data})
-		switch {
-		case err == nil:
-			return Item[T]{v, next.Revision, next.TTL}, nil
-		case !errors.Is(err, ErrConflict):
-			return Item[T]{}, err
-		}
-		if err := s.store.backOff(ctx, conflicts); err != nil {
-			return Item[T]{}, fmt.Errorf("cluster: other calls keep changing the key: %w", err)
-		}
+		return item, err
 	}
+}
+
+// tryUpdate reads a value, and swaps it for the result of f. isConflict says that another
+// call has changed it meanwhile.
+func (s *KV[T]) tryUpdate(ctx context.Context, key string, f func(T) (T, error)) (_ Item[T], isConflict bool, _ error) {
+	old, err := s.opened().call(ctx, key, kv.Request{Op: kv.Get})
+	if err != nil {
+		return Item[T]{}, false, err
+	}
+	v, data, err := updated(old.Value, f)
+	if err != nil {
+		return Item[T]{}, false, err
+	}
+	if err := ctx.Err(); err != nil {
+		return Item[T]{}, false, fmt.Errorf("cluster: the function of Update has returned too late: %w", err)
+	}
+	next, err := s.store.call(ctx, key, kv.Request{Op: kv.CompareAndSwap, Revision: old.Revision, Value: data})
+	if err != nil {
+		return Item[T]{}, errors.Is(err, ErrConflict), err
+	}
+	return Item[T]{v, next.Revision, next.TTL}, false, nil
 }
 
 // updated returns the result of f for an encoded value. data is its encoding, with
@@ -215,11 +229,15 @@ func (c *Counters) Add(ctx context.Context, key string, n int64, ttlIfNew time.D
 }
 
 // AddUpTo is like Add, but does not raise the counter above limit. It then adds
-// nothing, and returns the current Item and [ErrLimit]. The limit does not apply
-// if n is 0 or negative.
+// nothing, and returns the current Item and [ErrLimit]. For a key without a value, that
+// Item has the TTL ttlIfNew. The limit does not apply if n is 0 or negative.
 func (c *Counters) AddUpTo(ctx context.Context, key string, n, limit int64, ttlIfNew time.Duration) (Item[int64], error) {
 	if c == nil {
 		return Item[int64]{}, errNoKV
 	}
-	return c.read(ctx, key, kv.Request{Op: kv.Add, TTL: ttlIfNew, N: n, Limit: limit})
+	item, err := c.read(ctx, key, kv.Request{Op: kv.Add, TTL: ttlIfNew, N: n, Limit: limit})
+	if errors.Is(err, ErrLimit) && item.Revision == 0 {
+		item.TTL = ttlIfNew
+	}
+	return item, err
 }

@@ -3,9 +3,12 @@ package cluster
 // This file sends the requests of a KV, and decides which errors are uncertain.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -24,7 +27,7 @@ const maxKVValue = 1_000_000
 // call runs a request on the key's owner, and returns the key's state afterwards.
 // With an error, that is zero unless the owner has refused because of the state.
 func (s *kvStore) call(ctx context.Context, key string, req kv.Request) (kv.State, error) {
-	if err := s.checkRequest(key, req); err != nil {
+	if err := cmp.Or(s.checkRequest(key, req), ctx.Err()); err != nil {
 		return kv.State{}, err
 	}
 	req.TTL = min(req.TTL, kv.MaxTTL)
@@ -56,6 +59,8 @@ func (s *kvStore) checkRequest(key string, req kv.Request) error {
 	switch {
 	case s.err != nil:
 		return s.err
+	case !s.node.hasStartBegun():
+		return fmt.Errorf("cluster: KV %q: Start has not been called", s.name)
 	case len(key) > replica.MaxKey:
 		return fmt.Errorf("cluster: %w: the key has %d bytes, and the maximum is %d", memberlist.ErrMessageTooLarge, len(key), replica.MaxKey)
 	case len(req.Value) > maxKVValue:
@@ -117,7 +122,8 @@ var kvErrors = map[kv.Status]error{
 
 // ownerError returns the error of a response that has a reason.
 func (s *kvStore) ownerError(resp kv.Response) error {
-	return fmt.Errorf("cluster: KV %q: %w", s.name, &memberlist.RemoteError{Text: resp.Value})
+	reason := strings.ReplaceAll(resp.Value, strconv.Quote(kv.MapName(s.name)), strconv.Quote(s.name))
+	return fmt.Errorf("cluster: KV %q: %w", s.name, &memberlist.RemoteError{Text: reason})
 }
 
 // uncertain returns an ErrUncertain with its reason.

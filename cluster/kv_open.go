@@ -16,13 +16,15 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/kv"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/shards"
+	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 // KVOptions are the settings of a [KV]. Give all members the same ones, except for
 // Client.
 //
-// A node with Options.Seeds must set Voters or AllowSplitBrain. Any other node may
-// leave them empty. Its calls then fail while another member runs the same KV.
+// A node with Options.Seeds must set Voters or AllowSplitBrain. A single process
+// without seeds may leave them empty. Its calls fail if a second member opens the KV.
 type KVOptions struct {
 	// Voters are the names of three or five members that open the KV. Calls need a
 	// majority of them. Their names must be stable; other members may have any
@@ -30,7 +32,8 @@ type KVOptions struct {
 	Voters []string
 
 	// Lease is how long a member that is cut off keeps its keys. A failover takes
-	// two leases. 0 means Config.ProbeInterval, which is also the minimum. It needs
+	// two leases, or longer if the failure is detected later. 0 means the minimum,
+	// Config.ProbeInterval, which is a fifth of the default of [WithQuorum]. It needs
 	// Voters.
 	Lease time.Duration
 
@@ -86,7 +89,7 @@ func openKV(n *Node, name string, typ reflect.Type, o KVOptions) *kvStore {
 	}
 	o.Client = o.Client || n.opts.Visitor
 	if len(o.Voters) > 0 {
-		o.Voters = WithQuorum(o.Voters, 0).voters // sorted, and a copy
+		o.Voters = sortedVoters(o.Voters)
 		o.Lease = cmp.Or(o.Lease, n.probeInterval())
 	}
 	s, err := n.registerKV(&kvStore{node: n, name: name, typ: typ, opts: o})
@@ -98,6 +101,15 @@ func openKV(n *Node, name string, typ reflect.Type, o KVOptions) *kvStore {
 		return &kvStore{err: err}
 	}
 	return s
+}
+
+// sortedVoters returns a sorted copy of some names, in the form of Config.Name.
+func sortedVoters(voters []string) (names []string) {
+	for _, name := range voters {
+		names = append(names, swim.CleanName(name))
+	}
+	slices.Sort(names)
+	return names
 }
 
 // registerKV opens s, or returns the store that has its name already.
@@ -131,28 +143,40 @@ func (s *kvStore) checkSame(other *kvStore) error {
 	return nil
 }
 
-// check returns an error if the KV cannot be opened. OpenShards checks the voters'
-// names and the lease.
+// check returns an error if the KV cannot be opened.
 func (s *kvStore) check() error {
 	n, o, maxName := s.node, s.opts, replica.MaxName-len(kv.MapName(""))
-	n.mu.RLock()
-	hasStarted := n.starting || n.started.Err() != nil
-	n.mu.RUnlock()
 	switch hasVoters := len(o.Voters) > 0; {
 	case s.name == "" || len(s.name) > maxName || !utf8.ValidString(s.name):
 		return fmt.Errorf("%w: a name has 1 to %d bytes of UTF-8", ErrInvalidName, maxName)
-	case hasStarted:
+	case n.hasStartBegun():
 		return errors.New("it must be opened before Start")
 	case hasVoters && o.AllowSplitBrain:
 		return errors.New("both Voters and AllowSplitBrain are set")
 	case !hasVoters && o.Lease != 0:
-		return errors.New("Lease is set, but Voters is empty")
+		return errors.New("a Lease is set, but Voters is empty")
+	case hasVoters && (o.Lease < n.probeInterval() || o.Lease > shards.MaxLease):
+		return fmt.Errorf("the lease is %v, but must be from %v (ProbeInterval) to %v", o.Lease, n.probeInterval(), shards.MaxLease)
+	case slices.Contains(o.Voters, ""):
+		return errors.New("the list of Voters contains an empty name")
+	case len(slices.Compact(slices.Clone(o.Voters))) < len(o.Voters):
+		return fmt.Errorf("the list of Voters contains a name twice: %q", o.Voters)
 	case o.Client && slices.Contains(o.Voters, n.conf.Name):
 		return fmt.Errorf("the voter %q cannot be a client or a visitor", n.conf.Name)
 	case s.isForOneMember() && (n.opts.Seeds != nil || o.Client):
 		return errors.New("a node with seeds, or a client, must set KVOptions.Voters to three members with stable names, or else AllowSplitBrain")
 	}
 	return nil
+}
+
+// hasStartBegun reports whether Start or Close has been called.
+func (n *Node) hasStartBegun() bool {
+	if n.started.Err() != nil || n.closing.Err() != nil {
+		return true
+	}
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.starting || n.Memberlist() != nil
 }
 
 // isForOneMember reports whether the options do not say what happens in a partition.

@@ -73,6 +73,9 @@ func (s *kvStore) confirm(ctx context.Context, calls []kvRunning) []kv.Response 
 	if slices.ContainsFunc(calls, func(c kvRunning) bool { return c.hasRun }) {
 		notDurable = s.data.syncAsOwner(ctx)
 	}
+	if errors.Is(notDurable, ErrShardLost) { // its text would blame the caller's context
+		notDurable = errOwnerIsCutOff
+	}
 	responses, room := make([]kv.Response, len(calls)), maxKVValue
 	for i, c := range calls {
 		switch err := cmp.Or(notDurable, s.checkLease(c.ctx)); {
@@ -93,7 +96,10 @@ func (s *kvStore) confirm(ctx context.Context, calls []kvRunning) []kv.Response 
 // because an Add cannot be sent again.
 const maxCounter = len("-9223372036854775808")
 
-var errNoRoomInResponse = errors.New("the value needs a request of its own")
+var (
+	errOwnerIsCutOff    = errors.New("the key's owner has lost its lease: it has stalled, or reaches no majority of the voters")
+	errNoRoomInResponse = errors.New("the value needs a request of its own")
+)
 
 // checkLease returns an error if another member may own the shard of a call.
 func (s *kvStore) checkLease(ctx context.Context) error {

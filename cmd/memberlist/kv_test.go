@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -14,11 +15,13 @@ func TestCommandsReadKVButDoNotWriteIt(t *testing.T) {
 	node := cluster.New(conf, cluster.Options{})
 	defer node.Close()
 	quotas := cluster.OpenCounters(node, "quotas", cluster.KVOptions{})
+	twin, plain := cluster.OpenKV[string](node, "twin", cluster.KVOptions{}), cluster.OpenMap[string](node, "twin")
 	if err := node.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	first, err := quotas.Add(t.Context(), "ann", 7, 0)
-	if err != nil {
+	_, notPut := twin.Put(t.Context(), "new", "in the KV", 0)
+	if err := errors.Join(err, notPut, plain.Put("old", "in the map")); err != nil {
 		t.Fatal(err)
 	}
 	s := &shop{addr: node.Memberlist().LocalNode().Address()}
@@ -27,6 +30,8 @@ func TestCommandsReadKVButDoNotWriteIt(t *testing.T) {
 		"maps":                    "quotas kv 1 ",
 		"maps quotas":             "\nann a none 7",
 		"get quotas ann -json":    `{"key":"ann","value":"7","writer":"a"}`,
+		"get twin old":            "in the map",
+		"get twin new":            "in the KV",
 		"put quotas ann 1":        refusal,
 		"put quotas ann 1 -force": refusal,
 		"delete quotas ann":       refusal,

@@ -52,6 +52,12 @@ func getKey(ctx context.Context, r *request) error {
 		return err
 	}
 	e, ok := findEntry(entries, key)
+	if !ok && new(r.readCatalog(ctx, node)).has(kindKV, name) { // a map of that name may have hidden it
+		if entries, err = r.readKV(ctx, node, name); err != nil {
+			return err
+		}
+		e, ok = findEntry(entries, key)
+	}
 	if !ok {
 		return fmt.Errorf("%q has no key with this name", name) // it can be a secret
 	}
@@ -174,8 +180,7 @@ func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) 
 	}
 	switch c := r.readCatalog(ctx, node); {
 	case c.has(kindKV, name): // an emptied map of that name must not hide it
-		err := r.download(ctx, node, name, waitFor(cluster.OpenMap[string](node, kv.MapName(name))))
-		return entriesOf(node, kindKV), err
+		return r.readKV(ctx, node, name)
 	case c.has(kindMap, name):
 		return entriesOf(node, kindMap), nil
 	case c.has(kindMemberMap, name):
@@ -184,6 +189,12 @@ func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) 
 	default:
 		return nil, c.notFound(name)
 	}
+}
+
+// readKV returns the entries of a KV, sorted by key.
+func (r *request) readKV(ctx context.Context, node *cluster.Node, name string) ([]cluster.EntryInfo, error) {
+	err := r.download(ctx, node, name, waitFor(cluster.OpenMap[string](node, kv.MapName(name))))
+	return entriesOf(node, kindKV), err
 }
 
 // write joins the cluster, changes a map, and waits until a member confirms that.

@@ -75,7 +75,9 @@ func TestTTLs(t *testing.T) {
 func TestQuotaHasFixedWindow(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
 		a, b, _ := f.startVoters(cluster.Options{})
-		want(t, errOf(a.AddUpTo(t.Context(), "k", 4, 3, time.Minute)), cluster.ErrLimit)
+		if item, err := a.AddUpTo(t.Context(), "k", 4, 3, time.Minute); item.TTL != time.Minute || err != cluster.ErrLimit {
+			t.Errorf("more than the whole quota returns %+v, %v", item, err)
+		}
 		want(t, errOf(b.Get(t.Context(), "k")), cluster.ErrNotFound)
 		var counts []int64
 		for range 7 {
@@ -101,25 +103,27 @@ func TestInvalidCallsChangeNothing(t *testing.T) {
 		canceled, cancel := context.WithCancel(ctx)
 		cancel()
 		for text, err := range map[string]error{
-			"must not be negative":     errOf(kv.Put(ctx, "k", 1, -time.Second)),
-			"a number without a unit":  errOf(kv.Put(ctx, "k", 1, 60)),
-			"must be positive":         errOf(kv.Touch(ctx, "k", 0)),
-			"the key has 256 bytes":    errOf(kv.Put(ctx, strings.Repeat("k", 256), 1, 0)),
-			"the maximum is 1000000":   errOf(kv.Put(ctx, "k", make([]byte, 1e6), 0)),
-			"cannot be stored":         errOf(kv.Put(ctx, "k", make(chan int), 0)),
-			"no room":                  errOf(kv.Put(ctx, "k", make([]byte, 5000), 0)),
-			"the function is nil":      errOf(kv.Update(ctx, "k", nil)),
-			"out of stock":             errOf(kv.Update(ctx, "k", func(any) (any, error) { return 1, failure })),
-			"context canceled":         kv.Delete(canceled, "k"),
-			"was not opened":           errOf(new(cluster.KV[int]).Update(ctx, "k", func(int) (int, error) { return 1, nil })),
-			"OpenCounters":             errOf((*cluster.Counters)(nil).Add(ctx, "k", 1, 0)),
-			"was not created with New": cluster.OpenKV[int](nil, "values", cluster.KVOptions{}).Delete(ctx, "k"),
+			"must not be negative":      errOf(kv.Put(ctx, "k", 1, -time.Second)),
+			"a number without a unit":   errOf(kv.Put(ctx, "k", 1, 60)),
+			"must be positive":          errOf(kv.Touch(ctx, "k", 0)),
+			"the key has 256 bytes":     errOf(kv.Put(ctx, strings.Repeat("k", 256), 1, 0)),
+			"the maximum is 1000000":    errOf(kv.Put(ctx, "k", make([]byte, 1e6), 0)),
+			"cannot be stored":          errOf(kv.Put(ctx, "k", make(chan int), 0)),
+			"no room":                   errOf(kv.Put(ctx, "k", make([]byte, 5000), 0)),
+			"the function is nil":       errOf(kv.Update(ctx, "k", nil)),
+			"out of stock":              errOf(kv.Update(ctx, "k", func(any) (any, error) { return 1, failure })),
+			"has returned too late":     errOf(kv.Update(ctx, "k", func(any) (any, error) { time.Sleep(11 * time.Second); return 1, nil })),
+			"Start has not been called": cluster.OpenKV[int](f.node("idle", cluster.Options{}), "values", cluster.KVOptions{}).Delete(ctx, "k"),
+			"context canceled":          kv.Delete(canceled, "k"),
+			"was not opened":            errOf(new(cluster.KV[int]).Update(ctx, "k", func(int) (int, error) { return 1, nil })),
+			"OpenCounters":              errOf((*cluster.Counters)(nil).Add(ctx, "k", 1, 0)),
+			"was not created with New":  cluster.OpenKV[int](nil, "values", cluster.KVOptions{}).Delete(ctx, "k"),
 		} {
 			if err == nil || !strings.Contains(err.Error(), text) || errors.Is(err, cluster.ErrUncertain) {
 				t.Errorf("got the error %v, want one with %q", err, text)
 			}
 		}
-		if item, err := kv.Get(ctx, "k"); item != first || err != nil {
+		if item, err := kv.Get(ctx, "k"); item.Revision != first.Revision || err != nil {
 			t.Errorf("got %+v, %v, want %+v", item, err, first)
 		}
 		want(t, node.Close(), nil)
@@ -183,6 +187,7 @@ func TestInvalidOptionsFailStart(t *testing.T) {
 		{"n", options{Voters: voters, AllowSplitBrain: true}, "both Voters and AllowSplitBrain"},
 		{"n", options{Voters: voters, Client: true}, "cannot be a client"},
 		{"n", options{Voters: []string{"a", "b", ""}}, "empty name"},
+		{"n", options{Voters: []string{"a", "b", "a"}}, "a name twice"},
 		{"n", options{Voters: voters, Lease: 5}, "the lease is 5ns"},
 		{"n", options{Voters: voters, Lease: -time.Second}, "the lease is -1s"},
 		{"n", options{AllowSplitBrain: true, Lease: time.Second}, "Voters is empty"},
@@ -256,5 +261,16 @@ func TestCanceledCallFailsNoOtherCall(t *testing.T) {
 				want(t, errOf(a.Add(t.Context(), key, 1, 0)), nil)
 			}
 		})
+	})
+}
+
+func TestUpdateThatKeepsLosingSaysSo(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		kv, _ := startAlone[int](f, cluster.Options{})
+		want(t, errOf(kv.Put(t.Context(), "k", 0, 0)), nil)
+		_, err := kv.Update(t.Context(), "k", func(n int) (int, error) { return n, errOf(kv.Put(t.Context(), "k", n+1, 0)) })
+		if want(t, err, context.DeadlineExceeded); !strings.Contains(fmt.Sprint(err), "keep changing the key") {
+			t.Errorf("got the error %v", err)
+		}
 	})
 }

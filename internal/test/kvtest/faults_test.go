@@ -103,7 +103,12 @@ func TestMinorityGetsErrors(t *testing.T) {
 		a, _, c := f.startVoters(cluster.Options{})
 		forKeys(func(key string) { want(t, errOf(a.Put(t.Context(), key, 1, 0)), nil) })
 		f.Partition([]string{"c"})
-		forKeys(func(key string) { want(t, errOf(c.Put(t.Context(), key, 2, 0)), cluster.ErrUncertain) })
+		forKeys(func(key string) {
+			_, err := c.Put(t.Context(), key, 2, 0)
+			if want(t, err, cluster.ErrUncertain); strings.Contains(fmt.Sprint(err), "canceled") || strings.Contains(fmt.Sprint(err), `\x00`) {
+				t.Errorf("the error misleads: %v", err)
+			}
+		})
 		time.Sleep(10 * time.Second)
 		wantCounts(t, a, 1)
 		forKeys(func(key string) { want(t, errOf(c.Get(t.Context(), key)), context.DeadlineExceeded) })
