@@ -121,7 +121,7 @@ var allowedImports = map[string][]string{
 	"cluster/shards":   {"util/hashing", "cluster/field", "cluster/owners"},
 	"cluster/runner":   {"core/diagnose", "util/logging", "cluster/field", "cluster/owners", "cluster/rpc", "cluster/shards", "util/task", "util/text", "core/wire"},
 	"core/join":        {"util/address", "util/errno", "core/readiness", "util/task", "util/text"},
-	"core/direct":      {},
+	"core/direct":      {"util/hashing"},
 	"core/outbox":      {"core/swim", "core/wire"},
 	"core/zone":        {"util/hashing"},
 	"cluster/kv":       {"cluster/field"},

@@ -69,6 +69,12 @@ func (d *Direct) Offer(msg []byte) bool {
 	return isTaken
 }
 
+// Rewrites returns the result of direct.Machine.Rewrites.
+func (d *Direct) Rewrites(key string) (isHot bool) {
+	d.locked(func(m *direct.Machine) { isHot = m.Rewrites(time.Now(), key) })
+	return isHot
+}
+
 // Marked is called with the user messages of a packet that has the mark.
 func (d *Direct) Marked(msgs [][]byte) {
 	d.locked(func(m *direct.Machine) {

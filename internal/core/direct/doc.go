@@ -36,6 +36,11 @@
 //     import overflows the queue of a member with a slow Delegate, which bundles do
 //     not (outboxtest.TestImportIsLeftToBundles).
 //
+//   - Hot key (hotkeys.go): an Outbox's key that is rewritten every few milliseconds is
+//     gossiped, where each write replaces the waiting one. Without it, a member with a
+//     slow Delegate falls behind, and drops other messages
+//     (outboxtest.TestHotKeyIsLeftToGossip).
+//
 // # Gossip returns when one copy may not arrive
 //
 //   - Loss: a node that has lost a probe's packet neither sends nor trusts marks for

@@ -48,6 +48,7 @@ type Machine struct {
 	joinedAt time.Time // when one has last joined
 	link     link
 	marks    marks
+	hotKeys  hotKeys
 
 	bytes, packets, writes bucket
 	restsUntil             time.Time

@@ -1,6 +1,7 @@
 package outboxtest
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -56,6 +57,25 @@ func TestWritesTakeOneHop(t *testing.T) {
 		})
 		if packets > count*8+50 {
 			t.Errorf("%d writes for 8 members have taken %d packets", count, packets)
+		}
+	})
+}
+
+func TestHotKeyIsLeftToGossip(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(3)
+		const count = 1000
+		var last write
+		for i := range count {
+			last = write{fmt.Sprint("version", i), time.Now()}
+			if err := c.stores[0].outbox.Put("hot", encode(last.key, small)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		c.wantWithin(100*time.Millisecond, []write{last}, c.stores[1:])
+		if calls := c.stores[1].calls.Load(); calls > count/2 {
+			t.Errorf("%d writes of one key within a second have caused %d calls of NotifyMsg", count, calls)
 		}
 	})
 }
