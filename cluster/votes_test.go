@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -167,6 +168,40 @@ func TestSeparateMajoritiesStopShards(t *testing.T) {
 	})
 }
 
+func TestDeployStopsAtMisspelledVoter(t *testing.T) {
+	t.Parallel()
+	withCounters(t, func(t *testing.T, c *counterCluster) {
+		c.start(threeVoters)
+		c.wantTotal(c.members["a"], 7, 7)
+		_ = c.members["a"].Close()
+		c.launch([]string{"a"}, withVoters("a", "b", "cc"))
+		for range 600 {
+			if c.members["a"].CheckReady() == nil {
+				t.Fatal("the member with the misspelled voter is ready")
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if err := c.members["a"].CheckReady(); !strings.Contains(err.Error(), `"cc"`) {
+			t.Errorf("the error does not name the voters: %v", err)
+		}
+		c.wantReady("b", "c")
+
+		_ = c.members["a"].Close()
+		c.start([]string{"a"})
+		c.wantReady(threeVoters...)
+		c.wantTotal(c.members["a"], 0, 7)
+	})
+}
+
+func (c *counterCluster) wantReady(names ...string) {
+	c.t.Helper()
+	for _, name := range names {
+		if err := c.members[name].CheckReady(); err != nil {
+			c.t.Errorf("%s is not ready: %v", name, err)
+		}
+	}
+}
+
 func TestVotersChangeInSteps(t *testing.T) {
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
@@ -199,7 +234,7 @@ func TestRequestSaysWhyQuorumWaits(t *testing.T) {
 		c.kill(early)
 
 		c.start([]string{"a"})
-		c.wantRefusal(c.members["a"], `no majority of the 3 voters has opened them, since these are missing: "b" "c"`)
+		c.wantRefusal(c.members["a"], `no majority of the 3 voters is available, since these are unreachable or have not opened them: "b" "c"`)
 		c.kill(c.members["a"])
 
 		c.launch(threeVoters)

@@ -27,7 +27,7 @@ func (q voters) tooFew(v *View) string {
 	if q.suffice(len(q.names) - len(absent)) {
 		return ""
 	}
-	return fmt.Sprintf("no majority of the %d voters has opened them, since these are missing: %s", len(q.names), someNames(absent))
+	return fmt.Sprintf("no majority of the %d voters is available, since these are unreachable or have not opened them: %s", len(q.names), someNames(absent))
 }
 
 // tooYoung says which voters are new if too few others count, or returns "".

@@ -5,8 +5,8 @@ import "slices"
 // Leases exclude each other only if their majorities share a voter. That holds for two
 // lists of which one has a further voter, so the voters can change in steps. A member
 // whose list has a separate majority from that of another participant assigns no shards.
-// Most voters of both lists must be members for that. So misspelled names stop only the
-// member that has them.
+// Most voters of both lists must be members for that. So a list with mostly misspelled
+// names stops only the member that has it.
 //
 // A partition must not end the conflict. So a participant that is gone without a drain
 // still counts, until its name returns with other voters, or it is removed.
