@@ -42,8 +42,9 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 // The voters are names of members that open these shards; they need not call
 // Run. A lease of 0 means 5 times Config.ProbeInterval. Any other must be
 // between Config.ProbeInterval and an hour. Give all members the same voters
-// and lease, and add or remove one voter per deploy. Lists that could each have a
-// majority of their own stop the shards.
+// and lease, and add or remove one voter per deploy. Start a new voter before you
+// list it. Lists that could each have a majority of their own stop the shards, and
+// [Node.CheckReady] fails on the member that has joined with such a list.
 //
 // A voter without Options.Dir, or with a new one, counts for the state in maps only
 // when it has caught up. If that needs an absent voter, the shards wait until it
@@ -53,7 +54,7 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 // whatever the clocks say. If a callback or handler has not returned when the next
 // owner may start, for example after a stall, all changes of maps on its node return
 // [ErrShardLost] until it has. So a callback must wait for the goroutines that
-// write for it.
+// write for it. Meanwhile, a node that has maps open takes no shards of any name.
 //
 // [Node.Sync] also waits for a majority of the voters if it is given the
 // context of a shard or its handler. [Node.Quorum] is unrelated to shards: it

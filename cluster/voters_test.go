@@ -42,6 +42,8 @@ type counter struct {
 	ahead  time.Duration
 	work   func(context.Context, Shard) // the callback
 
+	hasNoMap bool
+
 	*Node
 	shards *Shards
 	counts *Map[int]
@@ -99,7 +101,9 @@ func (c *counterCluster) create(name string, change []func(*counter)) *counter {
 	}
 	m.Node = New(c.net.LANConfig(name), opts)
 	m.disk.fs, m.clock.ahead = m.files, m.ahead
-	m.counts = OpenMap[int](m.Node, "counts")
+	if !m.hasNoMap {
+		m.counts = OpenMap[int](m.Node, "counts")
+	}
 	m.shards = OpenShards(m.Node, "counters", 1, WithQuorum(m.voters, counterLease))
 	c.members[name] = m
 	return m

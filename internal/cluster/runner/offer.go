@@ -12,9 +12,19 @@ import (
 // announce tells the other members that this one has opened the shards, and
 // whether it runs them.
 func (s *Shards) announce(runs bool) {
+	s.isOffered.Store(runs)
+	s.announceRuns()
+}
+
+// announceRuns announces whether this member takes shards. It takes none while
+// it would refuse their writes.
+func (s *Shards) announceRuns() {
+	hasMaps := s.hasMaps()
 	s.changeOffer(func(o *Offer) {
-		o.Runs = runs
-		o.Observes = o.Observes && !runs
+		isOffered := s.isOffered.Load()
+		refusesWrites := hasMaps && slices.ContainsFunc(s.group.opened(), (*Shards).isOverdue)
+		o.Runs = isOffered && !refusesWrites
+		o.Observes = o.Observes && !isOffered
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 // machine, and connects the parts that act on its decisions. All exported
 // methods are safe for concurrent use.
 type Shards struct {
+	group        *Group
 	host         Host
 	opts         shards.Options
 	voters       voters
@@ -28,6 +29,7 @@ type Shards struct {
 	fetcher   *fetcher
 	table     atomic.Pointer[ownerTable] // nil while there are no owners
 	fence     atomic.Pointer[shards.Fence]
+	isOffered atomic.Bool // Run has been called, and its context has not ended
 
 	mu           sync.Mutex // guards the fields below; taken before the locks of the parts and the host
 	now          func() shards.Time
@@ -56,7 +58,7 @@ func (g *Group) newShards(opts shards.Options, grace time.Duration, now func() s
 	opts.Records = g.opts.HasDir && slices.Contains(opts.Voters, opts.Self)
 	move := usualMove(opts.ProbeInterval)
 	s := &Shards{
-		host: g.host, opts: opts, voters: voters{opts.Name, opts.Voters, opts.Lease},
+		group: g, host: g.host, opts: opts, voters: voters{opts.Name, opts.Voters, opts.Lease},
 		leaveTimeout: g.opts.LeaveTimeout, openedAt: time.Now(), closing: g.roster.closing,
 		now: now, machine: shards.New(now(), opts), cancelFetch: func() {}, sightings: make(sightings),
 		monitor: monitor{name: opts.Name, board: g.opts.Problems, log: g.opts.Log},

@@ -97,7 +97,7 @@ func (s *Shards) follow() {
 func (s *Shards) review() {
 	s.mu.Lock()
 	now := s.situationLocked()
-	s.monitor.check(now, cmp.Or(crashProblem(s.machine), s.jobs.problem()))
+	s.monitor.check(now, s.withRefusalLocked(cmp.Or(crashProblem(s.machine), s.jobs.problem())))
 	s.updateReadinessLocked(now)
 	s.mu.Unlock()
 	if len(s.opts.Voters) > 0 {
@@ -196,7 +196,11 @@ func (s *Shards) setViewLocked(t shards.Time, v *View, willing bool) {
 
 // apply carries out an output of the machine. s.mu is held.
 func (s *Shards) apply(out *shards.Output) {
+	wasOverdue := s.isOverdue()
 	s.publishFenceLocked()
+	if s.isOverdue() != wasOverdue {
+		go s.group.announceRuns()
+	}
 	end := func(e shards.End) {
 		s.departure.noteEnd(e, s.opts.Self, s.machine.Assignment())
 		s.jobs.end(e)
