@@ -191,6 +191,7 @@ func (s *kvStore) open() error {
 	n, ownership := s.node, WithSplitBrain()
 	if len(s.opts.Voters) > 0 {
 		ownership = WithQuorum(s.opts.Voters, s.opts.Lease)
+		ownership.writesByLease = true
 	}
 	s.shards = OpenShards(n, s.shardsName(), kvShards, ownership)
 	if s.shards.err != nil || s.opts.Client {

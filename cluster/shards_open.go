@@ -21,6 +21,8 @@ type ShardOption struct {
 	splitBrain  bool
 	fewestMoves bool
 	grace       time.Duration
+
+	writesByLease bool // the shards change maps only with changeAsOwner
 }
 
 // WithFewestMoves assigns shards by rendezvous hashing alone. When a member
@@ -55,6 +57,11 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 // owner may start, for example after a stall, all changes of maps on its node return
 // [ErrShardLost] until it has. So a callback must wait for the goroutines that
 // write for it. Meanwhile, a node that has maps open takes no shards of any name.
+//
+// To that end, the voters and the members that call Run give all their changes of maps
+// the time of the epochs. It can stay ahead of the wall clocks after a quick restart of
+// all voters that have crashed, a clock error or RestartAbove. Other members' changes
+// can then lose to earlier ones that they have not seen yet.
 //
 // [Node.Sync] also waits for a majority of the voters if it is given the
 // context of a shard or its handler. [Node.Quorum] is unrelated to shards: it
@@ -120,7 +127,7 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 			opts.Method = shards.Rendezvous
 		}
 		if o.voters != nil {
-			opts.Voters = o.voters
+			opts.Voters, opts.WritesByLease = o.voters, o.writesByLease
 			opts.Lease = cmp.Or(o.lease, min(leaseIntervals*opts.ProbeInterval, shards.MaxLease))
 		}
 	}

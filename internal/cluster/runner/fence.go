@@ -5,26 +5,34 @@ package runner
 // all shards apply to it.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // CheckWrite returns the least version of a write at some time, or 0 if there is none.
 // The error is an ErrShardLost. It takes no lock.
 func (g *Group) CheckWrite(now time.Duration) (version uint64, err error) {
+	var idle uint64 // counts only if no shard runs, because the next owner may not know it
 	for _, s := range g.opened() {
-		least, err := s.checkWrite(now)
-		if err != nil {
+		fence := s.fence.Load()
+		switch least, err := s.checkWrite(fence, now); {
+		case err != nil:
 			return 0, err
+		case s.opts.WritesByLease:
+		case fence.IsIdle:
+			idle = max(idle, least)
+		default:
+			version = max(version, least)
 		}
-		version = max(version, least)
 	}
-	return version, nil
+	return cmp.Or(version, idle), nil
 }
 
-func (s *Shards) checkWrite(now time.Duration) (version uint64, err error) {
-	fence := s.fence.Load()
+func (s *Shards) checkWrite(fence *shards.Fence, now time.Duration) (version uint64, err error) {
 	if now >= fence.Until {
 		return 0, fmt.Errorf("%w: a callback or handler of %q has outlived its lease, so this node changes no map until that returns",
 			ErrShardLost, s.opts.Name)
@@ -74,5 +82,6 @@ func (l Lease) CheckWrite(now time.Duration) (version uint64, err error) {
 	if err := l.lost(); err != nil {
 		return 0, err
 	}
-	return l.job.run.shards.checkWrite(now)
+	s := l.job.run.shards
+	return s.checkWrite(s.fence.Load(), now)
 }

@@ -9,15 +9,19 @@ import "time"
 //     the voters knows it. The next epoch comes from one of these voters.
 //   - It writes only while these voters remember its lease. A shard that still
 //     runs afterwards is overdue, and stays so until its function has returned.
+//
+// That clock can be ahead of all wall clocks. So a member that runs no shard takes its
+// versions from it too, or its later writes would lose to those of the owners.
 
 // Fence restricts the writes of a member. Its times are those of Time.Now.
 type Fence struct {
 	Until  time.Duration // no write is permitted from then on
+	IsIdle bool          // the member runs no shard with voters, so the versions fence nothing
 	offset uint64        // of the versions to the monotonic clock; 0: the wall clock gives them
 }
 
-// NoFence is the Fence of a member that runs no shard with voters.
-var NoFence = Fence{Until: never}
+// NoFence is the Fence of a member whose shards have no voters.
+var NoFence = Fence{Until: never, IsIdle: true}
 
 // Version returns the least version of a write, or 0 if the wall clock gives it. It
 // is above the epochs of all shards that run on this member.
@@ -66,10 +70,12 @@ func (m *Machine) fenceAt() time.Duration {
 // Fence returns what restricts the writes of this member until the next input.
 func (m *Machine) Fence() Fence {
 	switch {
-	case !m.lease.hasVoters() || m.runs.Empty():
+	case !m.lease.hasVoters():
 		return NoFence
+	case m.runs.Empty():
+		return Fence{Until: never, IsIdle: true, offset: m.clock.offset}
 	case !m.fence.overdue.Empty():
 		return Fence{offset: m.fence.known.offset}
 	}
-	return Fence{m.fenceAt(), m.fence.known.offset}
+	return Fence{Until: m.fenceAt(), offset: m.fence.known.offset}
 }

@@ -97,7 +97,7 @@ func (s *scenario) writeFences() {
 		fence := m.machine.Fence()
 		ahead := time.Duration(fence.Version(s.now)-s.time(new(member)).Wall) * time.Microsecond
 		switch {
-		case m.gone || fence == NoFence:
+		case m.gone || fence.IsIdle:
 		case s.now >= fence.Until:
 			s.write("%s may not write", m.Name)
 		default:
