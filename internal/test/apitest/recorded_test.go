@@ -37,9 +37,9 @@ func (h *slowHeir) MergeRemoteState(state []byte, _ bool) {
 
 // recordedMessage returns a request that "n0" has sent to "n1", or the
 // response. The last release sends the same bytes.
-func recordedMessage(t *testing.T, commit, name string) []byte {
+func recordedMessage(t *testing.T, name string) []byte {
 	var recorded map[string]string
-	content, err := os.ReadFile("../../core/wire/testdata/messages-" + commit + ".json")
+	content, err := os.ReadFile("../../core/wire/testdata/messages-5984478d.json")
 	if err == nil {
 		err = json.Unmarshal(content, &recorded)
 	}
@@ -89,7 +89,7 @@ func readPushPull(conn net.Conn) (*wire.State, error) {
 func TestRecordedHandoverIsMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		heir := new(slowHeir)
-		pushPullWith(t, heir, 0, recordedMessage(t, "0c491e49", "handover"))
+		pushPullWith(t, heir, 0, recordedMessage(t, "handover"))
 		if got := string(heir.LocalState(false)); got != "the state of n0" {
 			t.Errorf("at the response, the state is %q", got)
 		}
@@ -101,7 +101,7 @@ func TestRecordedPullIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := new(slowHeir)
 		seed.state.Store("the state of n1")
-		if got := pushPullWith(t, seed, 0, recordedMessage(t, "91306367", "pull")).User; string(got) != "the state of n1" {
+		if got := pushPullWith(t, seed, 0, recordedMessage(t, "pull")).User; string(got) != "the state of n1" {
 			t.Errorf("the response has the state %q", got)
 		}
 	})
@@ -121,7 +121,7 @@ func TestRecordedQuestionIsAnswered(t *testing.T) {
 		{"ready without a Delegate", nil, time.Minute, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			got := pushPullWith(t, test.delegate, test.age, recordedMessage(t, "a61eb22d", "question"))
+			got := pushPullWith(t, test.delegate, test.age, recordedMessage(t, "question"))
 			if hasState := got.Features&wire.FeatureNoState == 0; hasState != test.hasState || len(got.Rows) != 1 || got.Rows[0].Name != "n1" {
 				t.Errorf("a node that is %s answers %+v", test.name, got)
 			}
@@ -136,7 +136,7 @@ func TestRecordedAnswersAreUnderstood(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			bed := testbed.New(t)
 			n0 := bed.Create(bed.LANConfig("n0"), func(c *memberlist.Config) { c.Delegate, c.StrictBootstrap = new(slowHeir), true })
-			go answerQuestions(t, bed.Transport("n1"), recordedMessage(t, "a61eb22d", "answer: "+answer))
+			go answerQuestions(t, bed.Transport("n1"), recordedMessage(t, "answer: "+answer))
 			go discover.Run(t.Context(), n0, discover.Static(bed.Addr("n0"), bed.Addr("n1")))
 			time.Sleep(3 * time.Minute)
 			if err := n0.CheckReady(); (err == nil) != mayStart {
