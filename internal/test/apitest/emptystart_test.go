@@ -216,6 +216,21 @@ func TestNewNodesWaitForTheirCluster(t *testing.T) {
 	})
 }
 
+// The node has listed the member with the maps all along, but has never heard from it.
+func TestMapsFollowTheStateAfterLongWait(t *testing.T) {
+	for _, outage := range []time.Duration{11 * time.Second, 4 * time.Minute} {
+		inBootstrap(t, func(b *bootstrap) {
+			b.startKeepers(startMapKeeper, discover.Static(), "old")[0].put()
+			b.Join(b.Create(b.LANConfig("gateway")), "old")
+			b.setLinks(memberlisttest.Conditions{Cut: true}, "old", "a", "b")
+			keepers := []*keeper{startMapKeeper(b, "a", b.seeds("gateway")), startMapKeeper(b, "b", b.seeds("gateway"))}
+			time.Sleep(outage)
+			b.setLinks(memberlisttest.Conditions{Latency: 20 * time.Millisecond}, "old", "a", "b")
+			b.wantValueAtStart(keepers...)
+		})
+	}
+}
+
 // The state of a member without maps does not show who has maps, so each member gets
 // ten seconds to answer.
 func TestMapsAreAwaitedAfterStateOfOtherProgram(t *testing.T) {
