@@ -43,6 +43,7 @@ type counter struct {
 	work   func(context.Context, Shard) // the callback
 
 	hasNoMap bool
+	maxBytes int
 
 	*Node
 	shards *Shards
@@ -95,7 +96,7 @@ func (c *counterCluster) create(name string, change []func(*counter)) *counter {
 	for _, f := range change {
 		f(m)
 	}
-	opts := Options{Seeds: fixedSeeds(c.net.Addr("a"), c.net.Addr("b"), c.net.Addr("c"))}
+	opts := Options{Seeds: fixedSeeds(c.net.Addr("a"), c.net.Addr("b"), c.net.Addr("c")), MaxBytes: m.maxBytes}
 	if m.files != nil {
 		opts.Dir = "/node"
 	}

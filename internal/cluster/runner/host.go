@@ -97,6 +97,9 @@ type Link interface {
 type Maps interface {
 	// AreShared reports whether a member may have one of the maps open.
 	AreShared(member string) bool
+	// IsOverfull reports whether they are so large that entries of other members may be
+	// refused.
+	IsOverfull() bool
 	// Digest returns a number that a member computes as well if the maps that
 	// both have open have the same entries.
 	Digest(member string) uint64

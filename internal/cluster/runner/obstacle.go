@@ -21,6 +21,7 @@ type situation struct {
 	isWaiting     bool // some shards are assigned here, and should start
 	isFetching    bool
 	isHeld        bool // the fetch waits for newer state, which the host reports
+	isFull        bool // the fetch has stalled, and the store has no room for it
 	hasLease      bool // or needs none
 	getsNoPackets bool
 
@@ -36,6 +37,7 @@ func (s *Shards) situationLocked() situation {
 	return situation{
 		view: s.view, voters: s.voters, conflict: s.voters.conflict(s.view, s.machine.Conflicts()), running: running, late: late,
 		isInRun: s.run != nil, isWaiting: !s.machine.Waiting().Empty(), isFetching: s.machine.IsFetching(),
+		isFull:   s.isFull.Load(),
 		isHeld:   s.machine.IsFetching() && s.host.AwaitsNewest(s.opts.Name),
 		hasLease: s.machine.HasLease(), getsNoPackets: s.host.GetsNoPackets(),
 	}
@@ -55,6 +57,8 @@ func (s situation) obstacle() string {
 		return "they wait for a member that may have newer state"
 	case s.isFetching && s.voters.tooBlank(s.view) != "":
 		return s.voters.tooBlank(s.view)
+	case s.isFull && voters == "" && s.hasLease:
+		return noRoom
 	case s.isFetching && len(s.late) == 0:
 		return "the changes of maps have not arrived from all members"
 	case voters != "":
@@ -89,6 +93,8 @@ func (s *Shards) quorumObstacle(owner string) string {
 		return ""
 	case q.tooBlank(v) != "" && s.host.AreShared(owner):
 		return q.tooBlank(v)
+	case m.Offers[q.shards].Full:
+		return noRoom
 	case s.hasSeenOwner:
 		return "its owner waits for a lease, which takes up to two leases after a failure or a restart of voters"
 	}

@@ -17,13 +17,13 @@ func (s *Shards) announce(runs bool) {
 }
 
 // announceRuns announces whether this member takes shards. It takes none while
-// it would refuse their writes.
+// it would refuse their writes, or while it is full and another member is not.
 func (s *Shards) announceRuns() {
-	hasMaps := s.hasMaps()
+	hasMaps, v := s.hasMaps(), s.host.View()
 	s.changeOffer(func(o *Offer) {
 		isOffered := s.isOffered.Load()
 		refusesWrites := hasMaps && slices.ContainsFunc(s.group.opened(), (*Shards).isOverdue)
-		o.Runs = isOffered && !refusesWrites
+		o.Runs = isOffered && !refusesWrites && !(s.isFull.Load() && s.isRelieved(v))
 		o.Observes = o.Observes && !isOffered
 	})
 }
@@ -49,8 +49,9 @@ func (s *Shards) announceProgress() {
 	// An interval early, so that no voter is still called young when moves
 	// begin.
 	young := time.Since(s.openedAt) < 2*s.opts.Lease-s.opts.ProbeInterval
-	v := s.host.View()
+	v, isOverfull := s.host.View(), s.host.IsOverfull()
 	s.changeOffer(func(o *Offer) {
+		o.Full = isOverfull
 		o.Removed = slices.DeleteFunc(slices.Clone(o.Removed), func(name string) bool { return v.find(name) != nil })
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -30,6 +30,7 @@ type Shards struct {
 	table     atomic.Pointer[ownerTable] // nil while there are no owners
 	fence     atomic.Pointer[shards.Fence]
 	isOffered atomic.Bool // Run has been called, and its context has not ended
+	isFull    atomic.Bool // see reviewRoom
 
 	mu           sync.Mutex // guards the fields below; taken before the locks of the parts and the host
 	now          func() shards.Time

@@ -102,6 +102,7 @@ func (s *Shards) review() {
 	s.mu.Unlock()
 	if len(s.opts.Voters) > 0 {
 		s.announceProgress()
+		s.reviewRoom()
 	}
 }
 
