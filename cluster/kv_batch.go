@@ -8,26 +8,34 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/kv"
 )
 
-// maxBatchedValue is the length of the longest value that shares a request. A longer
-// one would delay the other calls.
-const maxBatchedValue = 4 << 10
+const (
+	// maxBatchedValue is the length of the longest value that shares a request. A longer
+	// one would delay the other calls.
+	maxBatchedValue = 4 << 10
+	// batchGap is how long a batch waits for the response to the previous one. So batches
+	// grow with the load on a LAN, and on a WAN no call waits for two round trips.
+	batchGap = time.Millisecond
+)
 
 // kvBatch is the calls that share a request.
 type kvBatch struct {
-	calls []kv.Call
+	calls    []kv.Call
+	isSealed bool            // it takes no further calls
+	previous <-chan struct{} // done of the owner's previous batch, or nil
 
 	done      chan struct{} // closed when the fields below are set
 	responses []kv.Response
 	err       error
 }
 
-// kvBatches has the batches that are about to be sent.
+// kvBatches has the latest batch of each owner, until that is done.
 type kvBatches struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // also guards the calls of batches that are not sealed
 	byOwner map[string]*kvBatch
 }
 
@@ -36,24 +44,41 @@ func (all *kvBatches) add(owner string, c kv.Call) (b *kvBatch, position int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	b = all.byOwner[owner]
-	if b == nil || len(b.calls) == kv.MaxCalls {
-		if all.byOwner == nil {
-			all.byOwner = make(map[string]*kvBatch)
-		}
+	switch {
+	case b == nil, len(b.calls) == kv.MaxCalls:
 		b = &kvBatch{done: make(chan struct{})}
-		all.byOwner[owner] = b
+	case b.isSealed:
+		b = &kvBatch{calls: make([]kv.Call, 0, len(b.calls)+1), previous: b.done, done: make(chan struct{})}
 	}
-	b.calls = append(b.calls, c)
+	if all.byOwner == nil {
+		all.byOwner = make(map[string]*kvBatch)
+	}
+	all.byOwner[owner], b.calls = b, append(b.calls, c)
 	return b, len(b.calls) - 1
 }
 
-// seal ends the additions to a batch.
-func (all *kvBatches) seal(owner string, b *kvBatch) {
+// seal waits while further calls may join a batch, and then ends the additions.
+func (all *kvBatches) seal(b *kvBatch) {
+	if b.previous != nil {
+		select {
+		case <-b.previous:
+		case <-time.After(batchGap):
+		}
+	}
+	runtime.Gosched() // the goroutines that are ready to run may have calls
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	b.isSealed = true
+}
+
+// finish passes a batch's result to its calls.
+func (all *kvBatches) finish(owner string, b *kvBatch) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byOwner[owner] == b {
 		delete(all.byOwner, owner)
 	}
+	close(b.done)
 }
 
 // sendBatched is like send, but shares the request. It does not wait for the key's shard:
@@ -81,12 +106,10 @@ func (s *kvStore) sendBatched(ctx context.Context, c kv.Call) (kv.Response, erro
 	return b.responses[position], nil
 }
 
-// sendBatch sends a batch when the goroutines that are ready to run have added their
-// calls. So no call waits for a timer, or for an earlier batch.
+// sendBatch sends a batch, and waits for the response.
 func (s *kvStore) sendBatch(owner string, b *kvBatch) {
-	defer close(b.done)
-	runtime.Gosched()
-	s.batches.seal(owner, b)
+	defer s.batches.finish(owner, b)
+	s.batches.seal(b)
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	answer, err := s.shards.runner.TryCall(ctx, s.shards.runner.NewRequest(ctx, kvQuery.Name, b.calls[0].Key, kv.EncodeCalls(b.calls...)))
