@@ -66,7 +66,7 @@ func TestSeedsOfCallsAddUpForAMinute(t *testing.T) {
 		poll(j, "own")
 		wantStateAfter(t, j, time.Hour, "waits for an answer from the seeds "+seedAt.String())
 		n.answerJoin(j, errNoAnswer, "own")
-		wantStateAfter(t, j, 0, ready)
+		wantStateAfter(t, j, readiness.FirstAfter, ready)
 	})
 }
 
@@ -138,7 +138,7 @@ func TestStrictNodeLooksUpSeedsOfJoinAgain(t *testing.T) {
 			n.answerJoin(j, nil, "own", "late")
 			wantStateAfter(t, j, 3*time.Second, "cannot use the seeds late")
 			dns.set("late", self.Addr().String())
-			wantStateAfter(t, j, 10*time.Second, ready)
+			wantStateAfter(t, j, 10*time.Second+readiness.FirstAfter, ready)
 		})
 	})
 	t.Run("an answer was outdated", func(t *testing.T) {
