@@ -125,10 +125,17 @@ func (s *natsStore) putNumber(ctx context.Context, k key) (err error) {
 	return err
 }
 
-// swap replaces the value that the previous call has written.
-func (s *natsStore) swap(ctx context.Context, k key) (err error) {
-	s.revisions[k], err = s.buckets[k.member()].Update(ctx, k.String(), randomValue(), s.revisions[k])
-	return err
+// swap replaces the value that the previous call has written. The server may refuse
+// that for a moment after it has acknowledged the previous write.
+func (s *natsStore) swap(ctx context.Context, k key) error {
+	for {
+		revision, err := s.buckets[k.member()].Update(ctx, k.String(), randomValue(), s.revisions[k])
+		refusal, isRefusal := errors.AsType[*jetstream.APIError](err)
+		if !isRefusal || refusal.ErrorCode != jetstream.JSErrCodeStreamWrongLastSequenceConstant {
+			s.revisions[k] = revision
+			return err
+		}
+	}
 }
 
 func (s *natsStore) close() {
