@@ -59,9 +59,9 @@ type core struct{ m *Memberlist }
 func (c core) MaxPacket() int { return c.m.packets.MaxUserMessage() }
 
 // SendPacket implements extension.Carrier.
-func (c core) SendPacket(to swim.Target, msg []byte) {
+func (c core) SendPacket(to swim.Target, msg []byte, how wire.Compression) {
 	if !c.m.isShutdown() {
-		_ = c.m.packets.SendUser(to.Peer, to.Checksum, msg) // any packet may be lost
+		_ = c.m.packets.SendUser(to.Peer, to.Checksum, msg, how) // any packet may be lost
 	}
 }
 

@@ -92,8 +92,8 @@ func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, e
 // Call sends a request to a member and waits for the response. The handler runs
 // at most once, even if its process restarts. It may have run if Call returns
 // ErrNoResponse or ErrMemberGone, but not after ErrOverloaded, or if ctx was done
-// before the call. If ctx has no deadline, Call waits for up to 10 seconds. Large
-// requests and responses are compressed only if the member has another
+// before the call. If ctx has no deadline, Call waits for up to 10 seconds.
+// Requests and responses are compressed only if the member has another
 // Config.Zone.
 //
 // A timeout matches both [ErrNoResponse] and context.DeadlineExceeded. A

@@ -7,6 +7,8 @@ import (
 	"container/list"
 	"errors"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // Need is what the protocol of a message needs. A message that is too long for a
@@ -28,12 +30,12 @@ type Message struct {
 	To   string
 	Data []byte // begins with wire.SharedDataPrefix; must not be modified before Done
 	Need Need
+	// Plain saves the CPU time of the compression if the member is Near.
+	Plain bool
 
 	// Ordered keeps the message behind the earlier Ordered ones for the member.
 	// If one of them fails, all do.
 	Ordered bool
-	// Plain saves the CPU time of the compression if the member is Near.
-	Plain bool
 	// Race, unless nil, is the same for all copies of the message.
 	Race *Race
 
@@ -102,14 +104,17 @@ func (l *Link) Send(m Message) (takesStream bool) {
 	if takesPacket || takesStream {
 		l.sent += int64(len(m.Data))
 	}
-	to := p.Target
+	to, how := p.Target, wire.AsConfigured
+	if p.Near && m.Plain {
+		how = wire.Uncompressed
+	}
 	var afterwards func()
 	if takesStream {
 		afterwards = l.enqueue(p, &pending{Message: m})
 	}
 	l.mu.Unlock()
 	if takesPacket {
-		l.core.SendPacket(to, m.Data)
+		l.core.SendPacket(to, m.Data, how)
 	}
 	if afterwards != nil {
 		afterwards()

@@ -21,7 +21,7 @@ type Carrier interface {
 	// packet.
 	MaxPacket() int
 	// SendPacket sends a message in a packet.
-	SendPacket(to swim.Target, msg []byte)
+	SendPacket(to swim.Target, msg []byte, how wire.Compression)
 	// SendStream sends a message over a stream, and waits for its
 	// acknowledgement. Two of its errors are ErrRefused and ErrBusy.
 	SendStream(ctx context.Context, to swim.Peer, msg []byte, how StreamOptions) error

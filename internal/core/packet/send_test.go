@@ -48,7 +48,7 @@ func TestEncryptionAndCompressionAreOptional(t *testing.T) {
 	for _, c := range []struct{ encrypt, compress bool }{{false, false}, {true, false}, {false, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newUDPNode(t, func(s *nodeSettings) { useKey(s); s.Encrypt, s.Compress = c.encrypt, c.compress })
-			if err := n.SendUser(peer(1), false, text); err != nil {
+			if err := n.SendUser(peer(1), false, text, wire.AsConfigured); err != nil {
 				t.Fatal(err)
 			}
 			packet := n.take()[0].buf
@@ -59,12 +59,37 @@ func TestEncryptionAndCompressionAreOptional(t *testing.T) {
 	}
 }
 
+func TestUserMessageMaySkipCompression(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, text := newUDPNode(t, func(s *nodeSettings) { s.Compress = true }), bytes.Repeat([]byte("text "), 100)
+		if err := n.SendUser(peer(1), false, text, wire.Uncompressed); err != nil || !bytes.Contains(n.take()[0].buf, text) {
+			t.Errorf("the packet is compressed or not sent: %v", err)
+		}
+	})
+}
+
+func TestCustomTransportMayKeepUserMessages(t *testing.T) {
+	var kept [][]byte
+	e := newTestEndpoint(t, Options{Writer: writeFunc(func(b []byte, _ swim.Peer) error { kept = append(kept, b); return nil })})
+	for i := range byte(10) {
+		_ = e.SendUser(peer(1), false, []byte{i}, wire.AsConfigured)
+	}
+	if len(kept) != 10 {
+		t.Fatalf("%d of 10 packets are written", len(kept))
+	}
+	for i, packet := range kept {
+		if !bytes.HasSuffix(packet, []byte{byte(i)}) {
+			t.Errorf("packet %d has changed to %x", i, packet)
+		}
+	}
+}
+
 // The key is added after the application has asked for the limit.
 func TestLongestUserMessageFitsWithAnyKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit := (&Options{Size: 1400, SealVersion: 1, Keyring: true}).MaxUserMessage()
 		n := newUDPNode(t, func(s *nodeSettings) { useKey(s); s.Compress = false })
-		if err := n.SendUser(peer(1), withChecksum, make([]byte, limit)); err != nil {
+		if err := n.SendUser(peer(1), withChecksum, make([]byte, limit), wire.AsConfigured); err != nil {
 			t.Fatal(err)
 		}
 		if got := len(n.take()[0].buf); got != 1400 {
@@ -77,7 +102,7 @@ func TestOnlyCustomTransportsExceedADatagram(t *testing.T) {
 	for direct, want := range map[bool]error{true: ErrTooLarge, false: nil} {
 		e := newTestEndpoint(t, Options{Direct: direct, Writer: writeFunc(func([]byte, swim.Peer) error { return nil })})
 		e.Size = 2 * MaxSize
-		if err := e.SendUser(peer(1), false, make([]byte, MaxSize)); !errors.Is(err, want) {
+		if err := e.SendUser(peer(1), false, make([]byte, MaxSize), wire.AsConfigured); !errors.Is(err, want) {
 			t.Errorf("Direct is %v: %v, want %v", direct, err, want)
 		}
 	}
@@ -89,7 +114,7 @@ func TestWhatCannotBeFramedIsNotSent(t *testing.T) {
 	e.Send(packetTo(peer(1), "ping"))
 	e.sendLarge(swim.Target{Peer: peer(1)}, make([]byte, MaxSize))
 	wantDropped(t, e, map[string]uint64{"packet: cannot be framed": 1, "user data: too large": 1})
-	if err := e.SendUser(peer(1), false, nil); err == nil {
+	if err := e.SendUser(peer(1), false, nil, wire.AsConfigured); err == nil {
 		t.Error("SendUser succeeds")
 	}
 	if _, _, err := e.AppendStream(nil, label, []byte("head"), nil, true, wire.AsConfigured); err == nil {

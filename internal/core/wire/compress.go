@@ -20,7 +20,7 @@ const (
 	Snappy Algorithm = 1 // block format
 )
 
-// Compression says how a node that compresses encodes one message on a stream.
+// Compression says how a node that compresses encodes one message.
 type Compression uint8
 
 // The values of Compression.
