@@ -8,7 +8,7 @@
 //
 // Usually the changed keys are known (log.go), and a push sends their entries
 // to more members than it needs, so that a slow one does not delay it (push.go,
-// receivers.go):
+// receivers.go, spare.go):
 //
 //	this member                     the other members
 //	Requested, with a token    →

@@ -77,6 +77,8 @@ type goal struct {
 	without  []string   // the members that have turned out not to have the space
 	silent   []string   // those that have failed an attempt for a late map
 	quickest string     // the member whose receipt has completed the latest push
+
+	pushedAt time.Duration // when a push was last sent
 }
 
 // anyMember is the receiver of an attempt that may choose one.

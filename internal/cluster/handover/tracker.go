@@ -36,9 +36,10 @@ type Tracker struct {
 
 	active  []*goal       // those for which a ticket waits
 	token   uint64        // the latest one
-	checkAt time.Duration // when Tick is due
+	checkAt time.Duration // when an active goal has something to do
 
 	pushes       map[uint64]*push // those of all goals, by token
+	spares       spares           // the copies of pushes that wait
 	paces        map[string]*pace // of the living members
 	streamsUntil time.Duration    // pushes take no packets until then
 	overtaken    uint64           // token of the push that has set streamsUntil
@@ -117,7 +118,7 @@ func (t *Tracker) NoteProgress() { t.progress++ }
 func (t *Tracker) Progress() uint64 { return t.progress }
 
 // Next returns when Tick is due, or entries.Never.
-func (t *Tracker) Next() time.Duration { return t.checkAt }
+func (t *Tracker) Next() time.Duration { return min(t.checkAt, t.spares.next()) }
 
 // Situation is what Tick must know about this member.
 type Situation struct {
@@ -127,6 +128,10 @@ type Situation struct {
 
 // Tick begins the pushes and attempts that are due.
 func (t *Tracker) Tick(now time.Duration, s Situation) (msgs []format.Message) {
+	if s.MayBeOutdated {
+		t.spares = nil
+	}
+	msgs = t.tickSpares(now)
 	asked := questions{token: t.newToken()}
 	for _, g := range t.active {
 		if g.hasVoters() && !t.needsVoters(g) {
