@@ -98,9 +98,9 @@ func (m *Member) offer(sp *Space, item spread.Item) bool {
 
 // ReceiveDirect is Receive for a message that its writer has sent to each member.
 func (m *Member) ReceiveDirect(t Time, msg []byte) error {
-	return m.receiveWith(t, msg, func(msg *format.Message) error {
+	return m.receiveWith(t, msg, func(msg format.Message) error {
 		if msg.Kind != format.Broadcast {
-			return m.receive(msg)
+			return m.receive(&msg)
 		}
 		return msg.Entries.Each(m.now, func(space entries.Ref, e *entries.Entry) {
 			if item := (spread.Item{Space: space, Entry: e}); m.mergeNews(item) {
