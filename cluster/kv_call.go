@@ -31,27 +31,38 @@ func (s *kvStore) call(ctx context.Context, key string, req kv.Request) (kv.Stat
 		return kv.State{}, err
 	}
 	req.TTL = min(req.TTL, kv.MaxTTL)
-	ctx, cancel := withCallTimeout(ctx)
-	defer cancel()
-	isInDoubt, isConcurrent := false, s.calls.Add(1) > 1
+	c, begun, isConcurrent := kv.Call{Key: key, Request: req}, time.Now(), s.calls.Add(1) > 1
 	defer s.calls.Add(-1)
-	for retries := 0; ; retries++ {
-		a := s.try(ctx, kv.Call{Key: key, Request: req}, isConcurrent && retries == 0)
-		isInDoubt = isInDoubt || a.mayHaveChanged
-		if a.canRetry {
-			ended := s.backOff(ctx, retries)
-			if ended == nil {
-				continue
-			}
+	a := s.try(ctx, c, isConcurrent) // its request has a timeout, so most calls need no timer
+	if a.canRetry {
+		a = s.retry(ctx, c, a, begun)
+	}
+	if a.err != nil && a.mayHaveChanged {
+		return kv.State{}, uncertain(a.err)
+	}
+	return a.state, a.err
+}
+
+// retry sends a call again after the attempt a, and returns the result of all attempts.
+// Unless ctx has a deadline, they end callTimeout after the call has begun.
+func (s *kvStore) retry(ctx context.Context, c kv.Call, a kvAttempt, begun time.Time) kvAttempt {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, begun.Add(callTimeout))
+		defer cancel()
+	}
+	for retries := 0; a.canRetry; retries++ {
+		if ended := s.backOff(ctx, retries); ended != nil {
 			if !errors.Is(a.err, ended) {
 				a.err = fmt.Errorf("%w: %w", a.err, ended)
 			}
+			return a
 		}
-		if a.err != nil && isInDoubt {
-			return kv.State{}, uncertain(a.err)
-		}
-		return a.state, a.err
+		isInDoubt := a.mayHaveChanged
+		a = s.try(ctx, c, false)
+		a.mayHaveChanged = a.mayHaveChanged || isInDoubt
 	}
+	return a
 }
 
 // checkRequest returns an error if a request cannot be sent.

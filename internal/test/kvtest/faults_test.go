@@ -97,6 +97,46 @@ func TestReadsWaitThroughFailover(t *testing.T) {
 	})
 }
 
+// On a fast network, a busy owner's latest changes are only at a majority when it fails.
+func TestCrashOfBusyOwnerLosesNothing(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		a, _, _ := f.startVoters(cluster.Options{Dir: "/data"})
+		f.SetAll(memberlisttest.Conditions{Latency: 100 * time.Microsecond, Jitter: 100 * time.Microsecond})
+		time.AfterFunc(10*time.Millisecond, func() { f.Crash("c") })
+		forKeys(func(key string) {
+			var confirmed, uncertain int64
+			for range 40 {
+				if _, err := a.Add(t.Context(), key, 1, 0); errors.Is(err, cluster.ErrUncertain) {
+					uncertain++
+				} else {
+					want(t, err, nil)
+					confirmed++
+				}
+			}
+			if item, err := a.Get(t.Context(), key); item.Value < confirmed || item.Value > confirmed+uncertain || err != nil {
+				t.Errorf("key %s has %d, %v after %d confirmed and %d uncertain additions", key, item.Value, err, confirmed, uncertain)
+			}
+		})
+	})
+}
+
+func TestRetriesShareDefaultTimeout(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		f.startVoters(cluster.Options{})
+		client := f.counting("client", cluster.Options{}, cluster.KVOptions{Voters: voters, Client: true})
+		f.start(client.node)
+		forKeys(func(key string) { want(t, errOf(client.Add(t.Context(), key, 1, 0)), nil) })
+		f.Partition([]string{"client"})
+		begun := time.Now()
+		forKeys(func(key string) {
+			want(t, errOf(client.Get(t.Context(), key)), context.DeadlineExceeded)
+			if took := time.Since(begun); (took - 10*time.Second).Abs() > 10*time.Millisecond {
+				t.Errorf("key %s: the call takes %v, want 10s", key, took)
+			}
+		})
+	})
+}
+
 // A member that is cut off neither confirms a change, nor answers with a stale value.
 func TestMinorityGetsErrors(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
