@@ -79,12 +79,14 @@ func (m *Machine) isRecorded() bool {
 	return !m.opts.Records || m.clock.read(m.now) < m.recorder.ceiling
 }
 
-// noteClock is called for each message of a member.
+// noteClock is called for each message of a member. One of 0.17.0 counts as having
+// kept the clock running. Its writes have the versions of its wall clock, so they
+// would lose to earlier ones if the epochs moved ahead.
 func (m *Machine) noteClock(msg *Message) {
 	m.clock.observe(m.now, msg.Clock)
 	isLease := msg.Kind == Renew && msg.Span > 0
 	m.lease.hasSeenOne = m.lease.hasSeenOne || isLease
-	if r := &m.recorder; (isLease || msg.KeepsClock) && msg.Clock >= r.previous.read(m.now) {
+	if r := &m.recorder; (isLease || !msg.ClockMayLag) && msg.Clock >= r.previous.read(m.now) {
 		r.floor = epochClock{}
 	}
 }
