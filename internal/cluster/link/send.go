@@ -105,7 +105,7 @@ func (l *Link) Send(m Message) (takesStream bool) {
 		l.sent += int64(len(m.Data))
 	}
 	to, how := p.Target, wire.AsConfigured
-	if p.Near && m.Plain {
+	if p.Near && m.Plain && len(m.Data) <= maxPlainPacket {
 		how = wire.Uncompressed
 	}
 	var afterwards func()
@@ -121,6 +121,10 @@ func (l *Link) Send(m Message) (takesStream bool) {
 	}
 	return takesStream
 }
+
+// maxPlainPacket is the length up to which compression saves a packet too little for
+// its CPU time. A longer one needs it, because members without zones may be far apart.
+const maxPlainPacket = 512
 
 // fail ends a message for which there is no way, and returns the result of Send.
 func (m *Message) fail(err error) (takesStream bool) {
