@@ -45,9 +45,10 @@ type handler struct {
 // A node of package cluster is ready only while it serves: see cluster.Member.
 //
 // /ready and /metrics may be opened to callers who must not see the rest. A path
-// that begins with one of them serves no other route, whatever its query is. To
-// mount the whole page below such a path, use an http.ServeMux pattern that ends
-// with a slash, or http.StripPrefix.
+// with a segment that begins with one of these words serves no other route,
+// whatever its query is. Segments that an http.ServeMux pattern matches, or that
+// http.StripPrefix removes, do not count. So use those to mount the whole page at
+// such a path, and do not open that path: the pattern "/readyz" mounts the page.
 //
 // The handler works at any path, with or without a slash at the end, with
 // http.StripPrefix, and behind a proxy that changes the path. The plain table
