@@ -22,6 +22,9 @@ const (
 	callTimeout = 2 * time.Second
 	// maxValue is so large that sums of different values differ.
 	maxValue = 1_000_000
+	// maxUncertain is the number of uncertain calls after which a key is only read.
+	// The checker tries their orders, which takes many minutes for fourteen.
+	maxUncertain = 6
 )
 
 func isCounter(key int) bool { return key%2 == 0 }
@@ -45,10 +48,21 @@ func (w *world) beginCall(p *process, key int, r *rand.Rand) {
 		ops = []operation{add, add, get}
 	}
 	in := randomInput(ops[r.IntN(len(ops))], key, r)
-	if w.readsOnly.Load() {
+	if w.readsOnly.Load() || w.uncertainChanges(key) >= maxUncertain {
 		in.op = get
 	}
 	w.begin(p, in)
+}
+
+func (w *world) uncertainChanges(key int) (count int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, call := range w.calls[key] {
+		if call.Output.(output).err == cluster.ErrUncertain {
+			count++
+		}
+	}
+	return count
 }
 
 func randomInput(op operation, key int, r *rand.Rand) input {
