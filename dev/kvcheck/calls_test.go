@@ -23,7 +23,7 @@ const (
 	// maxValue is so large that sums of different values differ.
 	maxValue = 1_000_000
 	// maxUncertain is the number of uncertain calls after which a key is only read.
-	// The checker tries their orders, which takes many minutes for fourteen.
+	// The checker tries their orders, which can take minutes for fourteen.
 	maxUncertain = 6
 )
 

@@ -3,6 +3,7 @@ package kvcheck
 // This file says what a KV does with one key, if calls do not overlap.
 
 import (
+	"hash/maphash"
 	"math"
 	"time"
 
@@ -70,7 +71,11 @@ var model = (&porcupine.NondeterministicModel{
 		}
 		return possible
 	},
+	// Each order of uncertain additions leads to other states, so the search needs an index.
+	Hash: func(s any) uint64 { return maphash.Comparable(hashSeed, s.(state)) },
 }).ToModel()
+
+var hashSeed = maphash.MakeSeed()
 
 // until returns the states that a call can find if it ends at the given time.
 func (s state) until(end time.Duration) []state {
