@@ -79,6 +79,7 @@ func tour(t *testing.T, b *tab, program demoProgram) {
 
 	fail(2, "#unplug", "lost its cable")
 	b.await("document.querySelector('#shards .twice')")
+	b.awaitText("#hint", "The network is cut.")
 	b.awaitRest()
 	b.screenshot("demo", 1180, 800, "light")
 	b.click("#colors .yellow")
@@ -99,6 +100,7 @@ func crowdOnPhone(t *testing.T, b *tab, program demoProgram) {
 	}
 	b.click("#partition")
 	b.awaitCount("#borders line", 2)
+	b.awaitText("#hint", "Write a color on each side.")
 	b.awaitCount("#nodes g:nth-child(n+9).dead", 8)
 	b.awaitCount("#nodes g:nth-child(-n+8).alive", 8)
 	b.click(node(12))
@@ -123,6 +125,7 @@ func crowdOnPhone(t *testing.T, b *tab, program demoProgram) {
 	b.screenshot("demo-crowd", 1180, 800, "dark")
 	b.click("#heal")
 	b.awaitCount("#borders line", 0)
+	b.awaitText("#hint", "Press Kill.")
 	b.wantNoErrors()
 }
 
@@ -200,6 +203,7 @@ func allNodesEnd(t *testing.T, b *tab, program demoProgram) {
 	b.awaitText(node(1), "killed")
 	b.awaitText(node(2), "left")
 	b.awaitCount("#partition:disabled", 1)
+	b.awaitText("#hint", "Restart the node")
 	b.screenshot("demo-ended", 375, 1300, "light")
 	b.wantNoErrors()
 }

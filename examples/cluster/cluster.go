@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 )
 
 // cluster contains all nodes that were ever started; node1 is the first.
@@ -107,7 +106,7 @@ func (c *cluster) partition(numbers []int) (event string, err error) {
 		}
 	}
 	c.applySides()
-	return fmt.Sprintf("nothing passes between %s and %s", strings.Join(cutOff, ", "), strings.Join(others, ", ")), nil
+	return fmt.Sprintf("a partition separates %s from %s", enumerate(cutOff), enumerate(others)), nil
 }
 
 // unplug pulls the cable of a node, which is then alone on its side.

@@ -89,7 +89,7 @@ func TestPartitionMerges(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	wantLines(t, output, `^ .* nothing passes between node3 and node1, node2$`,
+	wantLines(t, output, `^ .* a partition separates node3 from node1 and node2$`,
 		`^ .* 3 nodes see only their side of the partition, after `, `^ .* the partition has ended$`, ` 3 nodes agree, after `)
 }
 

@@ -7,11 +7,15 @@ const hints = [
   ["kill", "Press Kill. The others know at once, and take over the shards."],
   ["restart", "Restart the node, and it gets its share of the shards back."],
   ["unplug", "Pull a cable. The host falls silent, and with a HostTimeout of 1 s the others know in a second."],
-  ["write", "Write a color on each side of the cut. Gossip takes it to all nodes in reach."],
-  ["heal", "Heal the network. The nodes find each other, and the later color wins."],
   ["partition", "Partition the network. Each side marks the other dead, and runs all shards until you heal it."],
   ["pause", "Pause a node. Its process stalls, but its host answers, so the others wait for seconds."],
   [null, "Open a status page to see what a node knows, and why."],
+];
+
+// cutHints replace them while the network is cut.
+const cutHints = [
+  ["write", "The network is cut. A side without a majority needs seconds to mark the other dead. Write a color on each side."],
+  [null, "The network is cut. Heal it, and the nodes find each other. The later color wins."],
 ];
 
 const pollTimeout = 5000, refusalTime = 5000; // in milliseconds
@@ -60,9 +64,15 @@ function secondHalf() {
   return first < 0 ? [] : cluster.nodes.map((_, i) => i + 1).slice(first);
 }
 
+// nextHint leaves out a command that no node allows, such as Restart while all are running.
+function nextHint() {
+  const isPossible = verb => !commands.includes(verb) || cluster.nodes.some(n => n.commands.includes(verb));
+  return (cluster.partitioned ? cutHints : hints).find(([verb]) => !visit.used.includes(verb) && isPossible(verb))[1];
+}
+
 function showHint() {
   const error = isStale ? "The program does not answer. Is it still running? This page keeps trying." : refusal;
-  write($("hint"), error || hints.find(([verb]) => !visit.used.includes(verb))[1]);
+  write($("hint"), error || nextHint());
   $("hint").classList.toggle("error", error !== "");
   document.body.classList.toggle("stale", isStale);
   $("controls").inert = isStale;
