@@ -54,8 +54,8 @@ func (s *successions) init(n *Node) {
 func (s *successions) setLocked(name string) *shardSet {
 	if n := s.node; s.sets[name] == nil {
 		m := succession.New(succession.Options{
-			Name: name, Self: n.conf.Name, ProbeInterval: n.probeInterval(), LeaveTimeout: n.opts.LeaveTimeout,
-			Maps: storedMaps{n.store}, Rand: n.rand,
+			Name: name, Self: n.conf.Name, Process: n.store.Process, ProbeInterval: n.probeInterval(),
+			LeaveTimeout: n.opts.LeaveTimeout, Maps: storedMaps{n.store}, Rand: n.rand,
 		})
 		m.Restore(s.dir, succession.Standing{}, s.isNewDir && !n.givesUpState())
 		s.sets[name] = &shardSet{name: name, machine: m, stepped: make(chan struct{}), wake: make(chan struct{}, 1)}

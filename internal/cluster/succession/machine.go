@@ -12,6 +12,7 @@ import (
 type Options struct {
 	Name          string // of the shards
 	Self          string
+	Process       uint64 // see Member.Process
 	ProbeInterval time.Duration
 	LeaveTimeout  time.Duration // the longest wait for other members that close
 	Maps          Maps
@@ -252,7 +253,7 @@ func (m *Machine) Report(to string) Report {
 }
 
 func (m *Machine) ask(to Member, next uint64) {
-	m.out.Asks = append(m.out.Asks, Ask{to, Request{m.opts.Name, m.Report(to.Name), next}})
+	m.out.Asks = append(m.out.Asks, Ask{to, Request{m.opts.Name, m.opts.Process, m.Report(to.Name), next}})
 }
 
 func (m *Machine) newFetch(p purpose, from Member, r Report, until time.Duration) Fetch {

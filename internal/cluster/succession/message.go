@@ -19,7 +19,9 @@ func (g Generation) Waits() bool { return g.Has < g.Needs }
 // Request gives a member the caller's report, and asks for that member's report.
 type Request struct {
 	Shards string `json:"shards"`
-	Report Report `json:"report"`
+	// Process is that of the caller, or 0 if it runs 0.17.0.
+	Process uint64 `json:"process,omitempty"`
+	Report  Report `json:"report"`
 	// Next is 0 unless the caller closes, and its shards have ended. It is then
 	// the generation that live members go on with.
 	Next uint64 `json:"next,omitempty"`

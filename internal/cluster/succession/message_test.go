@@ -11,8 +11,8 @@ func TestFormatIsStable(t *testing.T) {
 	r := Report{Has: 1, Needs: 2, Runs: true, From: []Keeper{{"a", 3}}, Removed: []string{"a"}, IsLive: true, HasAllMaps: true}
 	for want, value := range map[string]any{
 		`{` + standing + `}`: r.Standing,
-		`{"shards":"s","report":{` + standing + `,"live":true,"all":true},"next":4}`: Request{"s", r, 4},
-		`{"report":{},"drains":true,"writes":true,"fetches":true}`:                   Answer{Report{}, true, true, true},
+		`{"shards":"s","process":5,"report":{` + standing + `,"live":true,"all":true},"next":4}`: Request{"s", 5, r, 4},
+		`{"report":{},"drains":true,"writes":true,"fetches":true}`:                               Answer{Report{}, true, true, true},
 		`{"h":1,"n":2,"a":["a"]}`: Generation{1, 2, []string{"a"}},
 	} {
 		if got, err := json.Marshal(value); string(got) != want {

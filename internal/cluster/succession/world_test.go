@@ -112,7 +112,7 @@ func (w *world) start(name string) *process {
 		w.volumes[name] = &volume{Name: name, Dir: w.processes}
 	}
 	p := &process{volume: w.volumes[name], view: make(map[string]listing), isUp: true}
-	p.Machine = New(Options{Name: "s", Self: name, ProbeInterval: interval, LeaveTimeout: leaveTimeout, Maps: p.volume, Rand: w.rand})
+	p.Machine = New(Options{Name: "s", Self: name, Process: w.processes, ProbeInterval: interval, LeaveTimeout: leaveTimeout, Maps: p.volume, Rand: w.rand})
 	p.Restore(p.Dir, p.standing, true)
 	p.Open(true)
 	p.own.Member = Member{Keeper: p.Keeper, Process: w.processes, IsStarting: true, IsOpen: true, Runs: true, HasOffered: true}
