@@ -95,7 +95,7 @@ func (g *Group) ReportedLoss() error {
 func (g *Group) newDrainer(list []*Shards) *drainer {
 	d := &drainer{
 		self: g.opts.Self, usualMove: usualMove(g.opts.ProbeInterval), roster: g.roster, newcomers: g.newcomers, link: g.host,
-		shards: make(map[string]giver), failovers: make(map[string][]string),
+		shards: make(map[string]giver), confirmed: make(map[string]drainRequest), failovers: make(map[string][]string),
 	}
 	for _, s := range list {
 		d.shards[s.opts.Name] = s
