@@ -390,7 +390,8 @@ func TestDrainThroughFailover(t *testing.T) {
 					time.Sleep(10 * time.Millisecond)
 				}
 				f.net.Heal()
-				for len(n2.Members(cluster.Filter{})) < 3 {
+				// n2 may list the others until its own suspicions end, so only they can tell that it is back.
+				for len(n0.Members(cluster.Filter{}))+len(n1.Members(cluster.Filter{}))+len(n2.Members(cluster.Filter{})) < 9 {
 					time.Sleep(10 * time.Millisecond)
 				}
 				if tc.fails {
