@@ -100,7 +100,7 @@ func crowdOnPhone(t *testing.T, b *tab, program demoProgram) {
 	}
 	b.click("#partition")
 	b.awaitCount("#borders line", 2)
-	b.awaitText("#hint", "Write a color on each side.")
+	b.awaitText("#hint", "The network is cut.")
 	b.awaitCount("#nodes g:nth-child(n+9).dead", 8)
 	b.awaitCount("#nodes g:nth-child(-n+8).alive", 8)
 	b.click(node(12))

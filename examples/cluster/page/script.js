@@ -12,11 +12,8 @@ const hints = [
   [null, "Open a status page to see what a node knows, and why."],
 ];
 
-// cutHints replace them while the network is cut.
-const cutHints = [
-  ["write", "The network is cut. A side without a majority needs seconds to mark the other dead. Write a color on each side."],
-  [null, "The network is cut. Heal it, and the nodes find each other. The later color wins."],
-];
+// cutHint replaces them while the network is cut.
+const cutHint = "The network is cut. A side without a majority notices that late. Write a color on each side, and then press Heal.";
 
 const pollTimeout = 5000, refusalTime = 5000; // in milliseconds
 
@@ -67,7 +64,7 @@ function secondHalf() {
 // nextHint leaves out a command that no node allows, such as Restart while all are running.
 function nextHint() {
   const isPossible = verb => !commands.includes(verb) || cluster.nodes.some(n => n.commands.includes(verb));
-  return (cluster.partitioned ? cutHints : hints).find(([verb]) => !visit.used.includes(verb) && isPossible(verb))[1];
+  return cluster.partitioned ? cutHint : hints.find(([verb]) => !visit.used.includes(verb) && isPossible(verb))[1];
 }
 
 function showHint() {
