@@ -61,10 +61,8 @@ func TestShards(t *testing.T) {
 		others: limits{p99: movedCount}, troubled: failover, bytes: 8 * kB, heap: mB,
 	}, row{
 		// A shard that waits for its move is assigned to the bad pod already. A
-		// request that is on its way there at the crash fails. With a few seeds, a bad pod
-		// lives just long enough to take the shards of the previous one. They then wait
-		// for a second failover, which outlasts the requests.
-		name: "counter with quorum, crash loop", varies: longtest.Exploring(),
+		// request that is on its way there at the crash fails.
+		name:    "counter with quorum, crash loop",
 		service: &counter{quorum: true}, pods: 3, rate: 20,
 		during: crashLoop(newNames),
 		others: limits{failed: 1, p99: movedCount}, troubled: limits{failed: 5, p99: 2*lease + 100*ms}, bytes: 5 * kB, heap: mB,

@@ -118,10 +118,6 @@ func (h history) namesOf(count int) (names []string) {
 	return names
 }
 
-// afterLongOutage is the time for the repairs of a member whose probes have slowed down.
-// Its next ack can take 8 probe intervals, and the repair's random delay another 4.5 s.
-const afterLongOutage = 13 * time.Second
-
 // outageWithDeaths cuts some members off, until up to 10 seconds after the first death.
 func (h history) outageWithDeaths(count int) {
 	names, begun := h.namesOf(count), time.Now()
@@ -137,7 +133,7 @@ func (h history) outageWithDeaths(count int) {
 	}
 	h.t.Logf("%v of %d were cut off for %v", names, len(h.stores), time.Since(begun))
 	h.Heal()
-	h.wantWithin(h.preset.Scale(afterLongOutage), asOfNow(writes), h.stores)
+	h.wantWithin(h.preset.Scale(afterDeath), asOfNow(writes), h.stores)
 	h.WantComplete(time.Minute)
 }
 
