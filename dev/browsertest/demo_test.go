@@ -203,7 +203,6 @@ func allNodesEnd(t *testing.T, b *tab, program demoProgram) {
 	b.awaitText(node(1), "killed")
 	b.awaitText(node(2), "left")
 	b.awaitCount("#partition:disabled", 1)
-	b.awaitText("#hint", "Restart the node")
 	b.screenshot("demo-ended", 375, 1300, "light")
 	b.wantNoErrors()
 }

@@ -61,11 +61,7 @@ function secondHalf() {
   return first < 0 ? [] : cluster.nodes.map((_, i) => i + 1).slice(first);
 }
 
-// nextHint leaves out a command that no node allows, such as Restart while all are running.
-function nextHint() {
-  const isPossible = verb => !commands.includes(verb) || cluster.nodes.some(n => n.commands.includes(verb));
-  return cluster.partitioned ? cutHint : hints.find(([verb]) => !visit.used.includes(verb) && isPossible(verb))[1];
-}
+const nextHint = () => cluster.partitioned ? cutHint : hints.find(([verb]) => !visit.used.includes(verb))[1];
 
 function showHint() {
   const error = isStale ? "The program does not answer. Is it still running? This page keeps trying." : refusal;
