@@ -19,6 +19,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -251,6 +252,13 @@ func (u *uplink) enqueue(size int) time.Duration {
 	return wait
 }
 
+// count ignores the entries that anti-entropy sends, which may share a bundle with a burst.
+func (u *uplink) count(msg []byte) {
+	if msg[0] == protocol.KindBurst {
+		u.burstBytes.Add(int64(len(msg)))
+	}
+}
+
 func (u *uplink) WriteToAddress(packet []byte, to memberlist.Address) (time.Time, error) {
 	time.AfterFunc(u.enqueue(len(packet)), func() { _, _ = u.Transport.WriteToAddress(packet, to) })
 	return time.Now(), nil
@@ -271,9 +279,10 @@ type uplinkConn struct {
 
 func (c uplinkConn) Write(b []byte) (written int, err error) {
 	const window = 32 << 10 // what one stream has in the queue
-	hasKind := func(kind byte) bool { return bytes.Contains(b[:min(len(b), 100)], append([]byte(format.Prefix), kind)) }
-	if hasKind(protocol.KindBurst) || hasKind(protocol.KindBundle) {
-		c.uplink.burstBytes.Add(int64(len(b)))
+	if _, msg, isSharedData := bytes.Cut(b, []byte(format.Prefix)); isSharedData {
+		if err := link.Unpack(msg, c.uplink.count); err != nil {
+			panic(err)
+		}
 	}
 	for part := range slices.Chunk(b, window) {
 		time.Sleep(c.uplink.enqueue(len(part)))
