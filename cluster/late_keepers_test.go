@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -164,24 +165,140 @@ func TestDroppedMapGetsKeeperAgain(t *testing.T) {
 	})
 }
 
-// The keeper cannot tell the writer that it drops the map.
+// dropUnnoticed waits until some keepers have dropped a map whose values expire. They
+// cannot tell the writer.
+func (s *site) dropUnnoticed(writer, tenant string, keepers ...string) {
+	s.t.Helper()
+	for _, name := range keepers {
+		s.net.Link(name, writer).Set(memberlisttest.Conditions{Refuse: 1})
+	}
+	time.Sleep(10 * time.Minute)
+	for _, name := range keepers {
+		s.net.Link(name, writer).Set(memberlisttest.Conditions{})
+		if s.has(name, tenant) {
+			s.t.Errorf("%s still has the emptied map", name)
+		}
+	}
+}
+
 func TestMapDroppedUnnoticedGetsKeeperAgain(t *testing.T) {
 	t.Parallel()
 	withSite(t, func(t *testing.T, s *site) {
 		s.start("a", "b")
 		s.must(s.open("a", "tenant").PutTTL("n", 1, time.Second))
 		time.Sleep(time.Second)
-		s.net.Link("b", "a").Set(memberlisttest.Conditions{Refuse: 1})
-		time.Sleep(10 * time.Minute)
-		s.net.Link("b", "a").Set(memberlisttest.Conditions{})
-		if s.has("b", "tenant") {
-			t.Error("the keeper still has the emptied map")
-		}
+		s.dropUnnoticed("a", "tenant", "b")
 		s.must(s.open("a", "tenant").Put("n", 7))
 		time.Sleep(time.Second)
 		s.kill("a")
 		s.wantCount("b", "tenant", 7)
 	})
+}
+
+// A keeper has dropped the map, and the other holder has just been cut off.
+func TestMapDroppedUnnoticedSkipsUnreachableHolder(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		keeper, unreachable string
+		hasItOpen           bool // otherwise it has dropped the map, too
+	}{{"a", "b", false}, {"b", "a", false}, {"a", "b", true}, {"b", "a", true}} {
+		t.Run(fmt.Sprint(test), func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.opts.Dir, s.opts.TombstoneTTL = "/data", time.Minute
+				s.start("writer", "a", "b")
+				s.must(s.open("writer", "tenant").PutTTL("n", 1, time.Minute))
+				for _, name := range []string{"a", "b"} { // a reader that restarts is a keeper
+					s.wantCount(name, "tenant", 1)
+					s.close(name)
+					s.start(name)
+				}
+				if test.hasItOpen {
+					s.open(test.unreachable, "tenant")
+					s.dropUnnoticed("writer", "tenant", test.keeper)
+				} else {
+					s.dropUnnoticed("writer", "tenant", test.keeper, test.unreachable)
+				}
+				s.net.Partition([]string{test.unreachable})
+				defer s.net.Heal()
+				s.must(s.open("writer", "tenant").Put("n", 7))
+				time.Sleep(time.Second)
+				if holders := s.holders("tenant"); !slices.Contains(holders, test.keeper) {
+					t.Errorf("only %v have the new value", holders)
+				}
+			})
+		})
+	}
+}
+
+// The keeper is in another zone, and a member in the writer's zone has the map open.
+func TestMapDroppedUnnoticedReturnsToOtherZone(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.configure = zoneByInitial
+		s.start("a1", "a2", "b1", "b2")
+		s.wantCount("a2", "tenant", 0)
+		s.must(s.open("a1", "tenant").PutTTL("n", 1, 2*time.Second))
+		time.Sleep(time.Second)
+		s.dropUnnoticed("a1", "tenant", s.holders("tenant")[2])
+		s.must(s.open("a1", "tenant").Put("n", 7))
+		time.Sleep(time.Second)
+		s.loseTogether("a1", "a2")
+		s.wantCount("b1", "tenant", 7)
+	})
+}
+
+// The keeper's message is lost, and its announcement arrives after the next write.
+func TestMapDroppedJustNowGetsKeeperAgain(t *testing.T) {
+	t.Parallel()
+	withSite(t, func(t *testing.T, s *site) {
+		s.start("a", "b")
+		s.must(s.open("a", "tenant").PutTTL("n", 1, time.Second))
+		time.Sleep(time.Second)
+		s.net.Link("b", "a").Set(memberlisttest.Conditions{Refuse: 1, Latency: 300 * time.Millisecond})
+		for end := time.Now().Add(10 * time.Minute); s.has("b", "tenant"); time.Sleep(50 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("the keeper still has the emptied map")
+			}
+		}
+		s.must(s.open("a", "tenant").Put("n", 7))
+		time.Sleep(500 * time.Millisecond)
+		s.net.Link("b", "a").Set(memberlisttest.Conditions{})
+		time.Sleep(2 * time.Second)
+		s.kill("a")
+		s.wantCount("b", "tenant", 7)
+	})
+}
+
+// All members have some maps open, which are empty for some time.
+func TestFirstWriteAsksFewHolders(t *testing.T) {
+	t.Parallel()
+	for maps, maxAsked := range map[int]int{1: 0, format.MaxListed + 1: 1} {
+		t.Run(fmt.Sprint(maps, " maps"), func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.configure = func(conf *memberlist.Config) { conf.PushPullInterval = 0 }
+				readers := []string{"a", "b", "c", "d"}
+				s.start("writer")
+				s.start(readers...)
+				for _, name := range s.names() {
+					for i := range maps {
+						s.open(name, tenant(i))
+					}
+				}
+				time.Sleep(time.Minute)
+				streamed := func(name string) uint64 { return s.nodes[name].Memberlist().Stats().Streams.InBytes }
+				before := make(map[string]uint64)
+				for _, name := range readers {
+					before[name] = streamed(name)
+				}
+				s.must(s.open("writer", tenant(0)).Put("n", 7))
+				time.Sleep(time.Second)
+				asked := slices.DeleteFunc(readers, func(name string) bool { return streamed(name) == before[name] })
+				if len(asked) > maxAsked {
+					t.Errorf("the writer has sent streams to %v, want at most %d", asked, maxAsked)
+				}
+			})
+		})
+	}
 }
 
 // A member returns with the values of a map that the others have emptied and dropped.

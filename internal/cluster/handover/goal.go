@@ -16,7 +16,7 @@ type Space struct {
 	own        []*goal // for the changes in log: Space.anyone, then one for each quorum
 	deliveries []*goal // those for which a ticket waits; one for each receiver
 
-	holders map[*peers.Peer]struct{} // the members that are known to have it; nil unless it is a late map
+	holders map[*peers.Peer]holder // the members that are known to have it; nil unless it is a late map
 }
 
 // anyone returns the goal that any member can confirm.

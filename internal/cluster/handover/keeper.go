@@ -20,10 +20,13 @@ import (
 // better keeper. The other zone may just have been lost.
 const maxSilent = 2
 
+// holder is what is known of a member that has a late map.
+type holder struct{ isDoubted bool }
+
 // SetLate records that a map needs a second copy, even if no other member opens it.
 func (sp *Space) SetLate() {
 	if !sp.IsLate() {
-		sp.holders = make(map[*peers.Peer]struct{})
+		sp.holders = make(map[*peers.Peer]holder)
 	}
 }
 
@@ -31,13 +34,31 @@ func (sp *Space) SetLate() {
 func (sp *Space) IsLate() bool { return sp.holders != nil }
 
 // AddHolder records that a living member has a late map.
-func (sp *Space) AddHolder(p *peers.Peer) { sp.holders[p] = struct{}{} }
+func (sp *Space) AddHolder(p *peers.Peer) { sp.holders[p] = holder{} }
 
 // RemoveHolder is the reverse of AddHolder. It reports whether p was a holder.
 func (sp *Space) RemoveHolder(p *peers.Peer) bool {
 	wasHolder := sp.HasHolder(p)
 	delete(sp.holders, p)
 	return wasHolder
+}
+
+// DoubtHolders records that the holders may have dropped the map. Each gives no
+// protection until AddHolder is called for it again.
+func (sp *Space) DoubtHolders() {
+	for p := range sp.holders {
+		sp.holders[p] = holder{isDoubted: true}
+	}
+}
+
+// AllHoldersAnnounce reports whether the announcement of each holder names the map.
+func (sp *Space) AllHoldersAnnounce() bool {
+	for p := range sp.holders {
+		if p.HasMany || !p.Lists(sp.local.ID) {
+			return false
+		}
+	}
+	return true
 }
 
 // HasHolder reports whether a member is known to have a late map.
@@ -85,7 +106,10 @@ func (t *Tracker) Offered() (offered Protection) {
 
 // Lacking returns the part of a protection that no holder of a late map gives.
 func (t *Tracker) Lacking(sp *Space, wanted Protection) Protection {
-	for p := range sp.holders {
+	for p, h := range sp.holders {
+		if h.isDoubted {
+			continue
+		}
 		if wanted &^= t.protectionBy(p); wanted == 0 {
 			break
 		}

@@ -121,6 +121,7 @@ func (m *Member) followPeer(p *peers.Peer, before Announcement) {
 	if isNew && before.Process != 0 {
 		m.forgetHolder(p)
 	}
+	m.followDrops(p, before)
 	mayHold := p.HasMany
 	for id := range p.SpaceIDs {
 		sp := m.spaces[id]
@@ -189,7 +190,7 @@ func (m *Member) tickKeeping() {
 	m.reportToNewcomers()
 	offered := m.handovers.Offered()
 	for _, sp := range k.toCopy {
-		m.checkHolders(sp)
+		sp.checkHolders()
 		// Tombstones need a copy, too: an earlier keeper may return with the values.
 		if sp.Count() > 0 && (sp.copyNeed == copyAnyway || m.handovers.Lacking(sp.handover, offered) != 0) {
 			m.handovers.Replicate(m.now, sp.handover)

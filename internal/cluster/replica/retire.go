@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/peers"
 )
 
 const (
@@ -68,18 +69,25 @@ func (m *Member) tellHolders(dropped []*Space) {
 }
 
 // checkHolders is called before this member relies on the holders of a map. If the map
-// has been empty, they may have dropped it, and their message may have been lost. Their
-// answers show that.
-func (m *Member) checkHolders(sp *Space) {
+// has been empty, they may have dropped it, and their message may have been lost. Unless
+// their announcements show otherwise, a handover must find one that has the map or takes
+// it again.
+func (sp *Space) checkHolders() {
 	isEmpty := sp.Count() == 0
-	if sp.wasEmpty && !isEmpty {
-		for _, p := range m.roster.Sharing {
-			if sp.handover.HasHolder(p) {
-				m.sendDigests(format.Route{To: p.Name, Stream: true}, format.WantsReply, []format.Digest{sp.Describe()})
-			}
-		}
+	if sp.wasEmpty && !isEmpty && !sp.handover.AllHoldersAnnounce() {
+		sp.handover.DoubtHolders()
 	}
 	sp.wasEmpty = isEmpty
+}
+
+// followDrops is called when a member's announcement has changed. It finds the drops that
+// were announced too late for checkHolders.
+func (m *Member) followDrops(p *peers.Peer, before Announcement) {
+	for id := range before.SpaceIDs {
+		if sp := m.spaces[id]; sp != nil && !sp.wasEmpty && sp.handover.HasHolder(p) && !p.Lists(id) {
+			m.noteHolding(sp, p, false)
+		}
+	}
 }
 
 // noteRetired records what a map leaves behind.
