@@ -181,18 +181,26 @@ func (s *site) dropUnnoticed(writer, tenant string, keepers ...string) {
 	}
 }
 
+// The announcement of a keeper with many maps does not show the drop either.
 func TestMapDroppedUnnoticedGetsKeeperAgain(t *testing.T) {
 	t.Parallel()
-	withSite(t, func(t *testing.T, s *site) {
-		s.start("a", "b")
-		s.must(s.open("a", "tenant").PutTTL("n", 1, time.Second))
-		time.Sleep(time.Second)
-		s.dropUnnoticed("a", "tenant", "b")
-		s.must(s.open("a", "tenant").Put("n", 7))
-		time.Sleep(time.Second)
-		s.kill("a")
-		s.wantCount("b", "tenant", 7)
-	})
+	for _, others := range []int{0, format.MaxListed + 1} {
+		t.Run(fmt.Sprint(others, " other maps"), func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site) {
+				s.start("a", "b")
+				for i := range others {
+					s.open("b", tenant(i))
+				}
+				s.must(s.open("a", "tenant").PutTTL("n", 1, time.Second))
+				time.Sleep(time.Second)
+				s.dropUnnoticed("a", "tenant", "b")
+				s.must(s.open("a", "tenant").Put("n", 7))
+				time.Sleep(time.Second)
+				s.kill("a")
+				s.wantCount("b", "tenant", 7)
+			})
+		})
+	}
 }
 
 // A keeper has dropped the map, and the other holder has just been cut off.
