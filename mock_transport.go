@@ -34,6 +34,7 @@ func (n *MockNetwork) NewTransport(name string) *MockTransport {
 	}
 	t.node = n.net.Attach(name, t.addr, t.enqueue)
 	emulation.SetNeighbors(t, t.node)
+	emulation.SetDirect(t)
 	return t
 }
 

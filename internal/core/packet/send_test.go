@@ -98,12 +98,12 @@ func TestLongestUserMessageFitsWithAnyKey(t *testing.T) {
 	})
 }
 
-func TestOnlyCustomTransportsExceedADatagram(t *testing.T) {
-	for direct, want := range map[bool]error{true: ErrTooLarge, false: nil} {
-		e := newTestEndpoint(t, Options{Direct: direct, Writer: writeFunc(func([]byte, swim.Peer) error { return nil })})
-		e.Size = 2 * MaxSize
+func TestOnlyLargerSizeExceedsADatagram(t *testing.T) {
+	for size, want := range map[int]error{MaxSize: ErrTooLarge, 2 * MaxSize: nil} {
+		e := newTestEndpoint(t, Options{Writer: writeFunc(func([]byte, swim.Peer) error { return nil })})
+		e.Size = size
 		if err := e.SendUser(peer(1), false, make([]byte, MaxSize), wire.AsConfigured); !errors.Is(err, want) {
-			t.Errorf("Direct is %v: %v, want %v", direct, err, want)
+			t.Errorf("Size is %d: %v, want %v", size, err, want)
 		}
 	}
 }
