@@ -53,6 +53,9 @@ func (d *delegate) Attach(node extension.Node) gossip.Supplier {
 // IsVisitor implements extension.Layer.
 func (d *delegate) IsVisitor() bool { return d.node.opts.Visitor }
 
+// IsOnlyDelegate implements extension.Layer.
+func (d *delegate) IsOnlyDelegate() bool { return d.app == nil }
+
 // NodeMeta implements memberlist.Delegate.
 func (d *delegate) NodeMeta(limit int) []byte {
 	if d.app == nil {

@@ -9,7 +9,8 @@
 // the node, and reports which messages are new and what remains (link.go). Any
 // other source is polled every GossipInterval. It gets further sends only within
 // an allowance, which it earns by running dry, because some return their state
-// in every call (dryness.go, allowance.go).
+// in every call (dryness.go, allowance.go). A node that has only the broadcasts
+// of package cluster does not poll.
 //
 // When may the node send? See pacer.go. A new broadcast is sent at once, unless
 // a token bucket is empty. By default they allow, per second, 50 sends or 650

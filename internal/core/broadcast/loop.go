@@ -167,7 +167,7 @@ func (l *Loop) wait(timer <-chan time.Time) bool {
 		s.Wake()
 	case <-only(s.demand < more && s.app.kind() == runsDry, l.received):
 		s.demand = more
-	case <-only(s.demand == none && !s.app.notifies, l.probed):
+	case <-only(s.demand == none && !s.app.needsNoPolls(), l.probed):
 		s.Wake()
 	case <-only(l.alone, l.joined):
 		l.alone = false

@@ -47,6 +47,7 @@ func TestWhichEventsCauseASend(t *testing.T) {
 	for name, c := range map[string]struct {
 		app              app
 		notifies         bool
+		onlyShared       bool
 		received, probed bool
 		wantsCarriers    bool
 	}{
@@ -54,9 +55,10 @@ func TestWhichEventsCauseASend(t *testing.T) {
 		"no queue":             {app: script(), received: true},
 		"an endless source":    {app: always("state"), wantsCarriers: true},
 		"after PollBroadcasts": {app: queueOf(4).get, notifies: true},
+		"only package cluster": {app: script(), onlyShared: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := newTestLoop(t, 5, c.app)
+			l := newTestLoop(t, 5, c.app, func(o *Options) { o.OnlyShared = c.onlyShared })
 			if c.notifies {
 				l.Polled()
 			}
@@ -72,6 +74,16 @@ func TestWhichEventsCauseASend(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestIdleNodeOfPackageClusterDoesNotPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newTestLoop(t, 5, script(), func(o *Options) { o.OnlyShared = true })
+		time.Sleep(10 * interval)
+		if l.asksAfter(func() { time.Sleep(time.Minute) }) {
+			t.Error("the node still polls")
+		}
+	})
 }
 
 func TestQueuedBroadcastIsSentAtOnce(t *testing.T) {

@@ -50,6 +50,7 @@ type Options struct {
 	PollsAtProbes  bool // probes are frequent enough to replace the polls of a queue
 	GossipsRarely  bool // gossip rounds are disabled, or rarer than probes
 	HasZone        bool // broadcasts are kept for Loop.Repeat
+	OnlyShared     bool // all broadcasts come from Shared, so the Delegate needs no polls
 
 	Members Members
 	Packets Packets

@@ -21,7 +21,8 @@ type kind int
 
 const (
 	// queued means that each message has come from a TransmitLimitedQueue, which
-	// has announced it. Such an application needs no polls.
+	// has announced it. Such an application needs no polls. Neither does a Delegate
+	// that never has a message.
 	queued kind = iota
 	// runsDry is a source that the node cannot see into, such as a queue of the
 	// application's own. It is polled. A received message causes a send too,
@@ -51,7 +52,7 @@ type appSource struct {
 
 func (a *appSource) kind() kind {
 	switch {
-	case a.hasQueue && !a.unannounced:
+	case a.OnlyShared || a.hasQueue && !a.unannounced:
 		return queued
 	case a.dryness.isEndless():
 		return endless
@@ -137,7 +138,12 @@ func (a *appSource) needsMoreCalls() bool {
 func (a *appSource) isDrained() bool { return a.isDry() && a.port.queuesAreEmpty() }
 
 // wakesNode reports whether the node learns of new messages without polls.
-func (a *appSource) wakesNode() bool { return a.notifies || a.kind() == queued && a.PollsAtProbes }
+func (a *appSource) wakesNode() bool {
+	return a.needsNoPolls() || a.kind() == queued && a.PollsAtProbes
+}
+
+// needsNoPolls reports whether even the polls after probes would find nothing new.
+func (a *appSource) needsNoPolls() bool { return a.notifies || a.OnlyShared }
 
 // demand implements source.
 func (a *appSource) demand() demand {
