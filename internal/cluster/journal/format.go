@@ -36,7 +36,7 @@ import (
 // for a power failure.
 //
 // The only format is 1. cluster/testdata has samples of stored data: data-1, and
-// the folders folder-COMMIT, which also have the files names and members.
+// the directories folder-COMMIT and voters-COMMIT, which also have the other files.
 //
 // The oldest stored data has frames with tagUnmarked, and no marks. Each of those
 // frames counts as a write, so a torn last write can be an error.

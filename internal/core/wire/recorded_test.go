@@ -27,7 +27,7 @@ var recordedExtensions = map[string]message{
 
 // readRecorded returns the messages in testdata by name, in hexadecimal.
 func readRecorded(t *testing.T) (recorded map[string]string) {
-	content, err := os.ReadFile("testdata/messages-5984478d.json")
+	content, err := os.ReadFile("testdata/messages-ee44d52f.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func (h *slowHeir) MergeRemoteState(state []byte, _ bool) {
 // response. The last release sends the same bytes.
 func recordedMessage(t *testing.T, name string) []byte {
 	var recorded map[string]string
-	content, err := os.ReadFile("../../core/wire/testdata/messages-5984478d.json")
+	content, err := os.ReadFile("../../core/wire/testdata/messages-ee44d52f.json")
 	if err == nil {
 		err = json.Unmarshal(content, &recorded)
 	}
