@@ -255,7 +255,7 @@ func TestMapDroppedUnnoticedReturnsToOtherZone(t *testing.T) {
 	})
 }
 
-// The keeper's message is lost, and its announcement arrives after the next write.
+// The keeper's announcement arrives after the next write.
 func TestMapDroppedJustNowGetsKeeperAgain(t *testing.T) {
 	t.Parallel()
 	withSite(t, func(t *testing.T, s *site) {

@@ -6,15 +6,14 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 )
 
-// A member of 0.17.0 gives late maps only to those that set flagKeeps.
 func TestRolesOfAnnouncement(t *testing.T) {
 	const flagsAt = 8 // after the process
 	for _, test := range []struct {
 		sent, received Announcement
 		flags          byte
 	}{
-		{Announcement{}, Announcement{}, 0x08},
-		{Announcement{Closing: true}, Announcement{Closing: true}, 0x09},
+		{Announcement{}, Announcement{}, 0x00},
+		{Announcement{Closing: true}, Announcement{Closing: true}, 0x01},
 		{Announcement{Visitor: true}, Announcement{Visitor: true}, 0x80},
 		{Announcement{Visitor: true, Closing: true}, Announcement{Closing: true}, 0x01},
 	} {

@@ -74,7 +74,7 @@ func (w Recorder) appendHolder(b []byte, h Holder) []byte {
 }
 
 // appendClosed appends one item with the number of a member's spaces, and one with
-// each identifier. 0.17.0 takes them for a holder, which its item in Holders replaces.
+// each identifier.
 func appendClosed(b []byte, name, spaces string) []byte {
 	b = appendItem(b, closedState+uint32(len(spaces)/IDSize), name)
 	for id := range (&Announcement{Spaces: spaces}).SpaceIDs {

@@ -18,9 +18,9 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 )
 
-// reportRef identifies the entries of a report. No member has this space, so those
-// of 0.17.0 ignore them. An entry lives from Departure.At to Departure.CopiedAt. Its
-// key is the name of the member, and its value the announcement.
+// reportRef identifies the entries of a report. No member has this space. An entry
+// lives from Departure.At to Departure.CopiedAt. Its key is the name of the member,
+// and its value the announcement.
 var reportRef = entries.NewRef(MemberMap, "\x00missing")
 
 // reportToNewcomers sends a report to the new processes that have started. About as

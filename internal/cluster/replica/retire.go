@@ -41,7 +41,6 @@ func (m *Member) dropEmptied() {
 		}
 	}
 	m.remove(emptied...)
-	m.tellHolders(emptied)
 	m.trimRetired()
 }
 
@@ -52,26 +51,9 @@ func (m *Member) mayDrop(sp *Space) bool {
 	return isIdle && len(m.absentHolders(sp.ID, nil)) == 0
 }
 
-// tellHolders tells the holders of dropped maps not to count on this member. Those
-// that run 0.17.0 do not ask.
-func (m *Member) tellHolders(dropped []*Space) {
-	for _, p := range m.roster.Sharing {
-		var list []format.Digest
-		for _, sp := range dropped {
-			if sp.handover.HasHolder(p) {
-				list = append(list, format.Digest{Space: sp.Ref, State: format.Absent})
-			}
-		}
-		if len(list) > 0 {
-			m.sendDigests(format.Route{To: p.Name, Stream: true}, 0, list)
-		}
-	}
-}
-
 // checkHolders is called before this member relies on the holders of a map. If the map
-// has been empty, they may have dropped it, and their message may have been lost. Unless
-// their announcements show otherwise, a handover must find one that has the map or takes
-// it again.
+// has been empty, they may have dropped it. Unless their announcements show otherwise, a
+// handover must find one that has the map or takes it again.
 func (sp *Space) checkHolders() {
 	isEmpty := sp.Count() == 0
 	if sp.wasEmpty && !isEmpty && !sp.handover.AllHoldersAnnounce() {

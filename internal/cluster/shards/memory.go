@@ -18,7 +18,7 @@ type Memory uint8
 
 // The states of a voter's memory. Members announce these numbers.
 const (
-	Intact Memory = iota // it has; also assumed of 0.17.0, which announces none
+	Intact Memory = iota // it has
 	Blank                // it may not, and it knows of no voter that has
 	Behind               // it may not, and has seen a voter that is Intact or Behind
 )

@@ -12,7 +12,7 @@ func (m *Machine) Asked(from string, r Request) (Answer, *Fetch) {
 	caller := m.find(from)
 	switch {
 	case caller == nil:
-	case r.Process != 0 && r.Process != caller.Process: // a late close must not count for the member's next process
+	case r.Process != caller.Process: // a late close must not count for the member's next process
 	case r.IsOfClose():
 		return Answer{Drains: m.drains}, m.hearOfClose(*caller, r)
 	case m.phase < closing && (caller.IsOpen || m.state.IsLive): // a program that has dropped the shards makes nobody wait

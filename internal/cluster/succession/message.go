@@ -19,8 +19,8 @@ func (g Generation) Waits() bool { return g.Has < g.Needs }
 // Request gives a member the caller's report, and asks for that member's report.
 type Request struct {
 	Shards string `json:"shards"`
-	// Process is that of the caller, or 0 if it runs 0.17.0.
-	Process uint64 `json:"process,omitempty"`
+	// Process is that of the caller.
+	Process uint64 `json:"process"`
 	Report  Report `json:"report"`
 	// Next is 0 unless the caller closes, and its shards have ended. It is then
 	// the generation that live members go on with.

@@ -127,7 +127,7 @@
 // take turns, with the LAN preset and with the local preset's gossip settings. A
 // row takes about ten minutes.
 //
-//	go run ./cmd/sidebyside store -members 5 -loss 0 -release /tmp/sidebyside-0.17.0
+//	go run ./cmd/sidebyside store -members 5 -loss 0 -release /tmp/sidebyside-0.18.0
 //
 // # Updating the manual
 //
