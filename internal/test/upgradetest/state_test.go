@@ -16,10 +16,8 @@ import (
 // and starts with the other version. No acknowledged change may be lost.
 func TestShardsAndLateMapsUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
-	longtest.RequireProgram(t, "git")
 	t.Parallel()
-	current := build(t, ".", "./testdata/member")
-	old := build(t, checkOut(t, released), "./programs/member")
+	old, current := buildBoth(t, testdata+"/member")
 	for _, mode := range []struct{ hasFolders, kills bool }{{true, true}, {true, false}, {false, false}} {
 		t.Run(fmt.Sprintf("folders %v, kills %v", mode.hasFolders, mode.kills), func(t *testing.T) {
 			t.Parallel()

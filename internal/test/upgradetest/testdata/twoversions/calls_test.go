@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	released "github.com/memberlist/memberlist"
-	releasedcluster "github.com/memberlist/memberlist/cluster"
-	memberlist "github.com/memberlist/memberlist/current"
-	"github.com/memberlist/memberlist/current/cluster"
-	"github.com/memberlist/memberlist/current/memberlisttest"
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/testutil/cputime"
+	"github.com/memberlist/memberlist/memberlisttest"
+	released "github.com/memberlist/memberlist/released"
+	releasedcluster "github.com/memberlist/memberlist/released/cluster"
 )
 
 type record struct {

@@ -1,5 +1,5 @@
-// Package twoversions is built in a checkout of a release, whose directory
-// "current" has the current version.
+// Package twoversions is built with an overlay, in which the directory "released" has
+// the last release.
 package twoversions
 
 import (
@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist/current/memberlisttest"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 const (

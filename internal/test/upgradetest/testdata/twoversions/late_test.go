@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	releasedcluster "github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/current/cluster"
+	"github.com/memberlist/memberlist/cluster"
+	releasedcluster "github.com/memberlist/memberlist/released/cluster"
 )
 
 // counters is a map of either version.

@@ -5,10 +5,10 @@ import (
 	"io"
 	"iter"
 
-	released "github.com/memberlist/memberlist"
-	releasedcluster "github.com/memberlist/memberlist/cluster"
-	memberlist "github.com/memberlist/memberlist/current"
-	"github.com/memberlist/memberlist/current/cluster"
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	released "github.com/memberlist/memberlist/released"
+	releasedcluster "github.com/memberlist/memberlist/released/cluster"
 )
 
 // maxBytes holds about 100 tombstones.

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	released "github.com/memberlist/memberlist"
-	releasedcluster "github.com/memberlist/memberlist/cluster"
-	memberlist "github.com/memberlist/memberlist/current"
-	"github.com/memberlist/memberlist/current/cluster"
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	released "github.com/memberlist/memberlist/released"
+	releasedcluster "github.com/memberlist/memberlist/released/cluster"
 )
 
 // A counter with a quorum goes on through an upgrade, a rollback and another upgrade.

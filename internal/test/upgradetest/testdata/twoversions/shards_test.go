@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	released "github.com/memberlist/memberlist"
-	releasedcluster "github.com/memberlist/memberlist/cluster"
-	memberlist "github.com/memberlist/memberlist/current"
-	"github.com/memberlist/memberlist/current/cluster"
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	released "github.com/memberlist/memberlist/released"
+	releasedcluster "github.com/memberlist/memberlist/released/cluster"
 )
 
 // Members of each version wait for the member that closed last, whichever version has
@@ -73,7 +73,7 @@ func earlierWorker(running *atomic.Int64) version {
 		conf := released.DefaultLANConfig()
 		conf.Name, conf.Transport, conf.LogOutput = name, adapt(h.t.Context(), h.net.Transport(name)), io.Discard
 		node := releasedcluster.New(conf, releasedcluster.Options{Seeds: h.seeds, Dir: h.dirOf(name)})
-		go releasedcluster.OpenShards(node, "jobs", numShards).Run(context.Background(), func(ctx context.Context, _ releasedcluster.Shard) { count(ctx, running) })
+		go releasedcluster.OpenShards(node, "jobs", numShards, releasedcluster.WithSplitBrain()).Run(context.Background(), func(ctx context.Context, _ releasedcluster.Shard) { count(ctx, running) })
 		return member{node, releasedcluster.OpenMap[int](node, "values"), releasedcluster.ErrFull}
 	}
 }
