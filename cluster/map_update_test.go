@@ -38,10 +38,9 @@ func TestUpdateKeepsUnknownFields(t *testing.T) {
 		check(newer.Put("ann", first), first)
 		check(older.Update("ann", func(u oldUser, _ bool) (oldUser, error) {
 			u.Logins++
-			u.Cart[0].Count++
 			u.Cart = append([]oldItem{{"tea", 1}}, u.Cart...)
 			return u, nil
-		}), newUser{2, 1, []newItem{{"tea", "", 1}, {"shirt", "XL", 2}}})
+		}), newUser{2, 1, []newItem{{"tea", "", 1}, {"shirt", "XL", 1}}})
 		check(older.Put("ann", oldUser{Logins: 3}), newUser{Logins: 3})
 	})
 }

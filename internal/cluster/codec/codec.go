@@ -4,6 +4,9 @@
 // Both can lose data without an error. So [Marshal] has one rule: it decodes what it
 // has encoded, and all data of the value must be in that copy. shape.go says what the
 // data of a value is, and compare.go looks for it in the copy.
+//
+// An update must also keep the fields that its type does not know: unknown.go finds
+// them, and merge.go adds them to the result.
 package codec
 
 import (

@@ -31,7 +31,10 @@ func (s *scan) hasLongNumber(data string) bool {
 }
 
 // hasLongNumber reports whether valid JSON has a number that a float64 does not keep.
-func hasLongNumber(data string) bool {
+func hasLongNumber(data string) bool { return !allNumbers(data, fitsFloat) }
+
+// allNumbers reports whether f is true for all numbers in valid JSON. f gets no sign.
+func allNumbers(data string, f func(number string) bool) bool {
 	for i := 0; i < len(data); i++ {
 		switch start := i; {
 		case data[i] == '"':
@@ -44,12 +47,12 @@ func hasLongNumber(data string) bool {
 			for i < len(data) && data[i] != ',' && data[i] != ']' && data[i] != '}' {
 				i++
 			}
-			if !fitsFloat(data[start:i]) {
-				return true
+			if !f(data[start:i]) {
+				return false
 			}
 		}
 	}
-	return false
+	return true
 }
 
 // isSameNumber reports whether f is the copy of was, which is not zero.
@@ -81,6 +84,18 @@ func fitsFloat(number string) bool {
 		digits = bytes.TrimRight(digits, "0")
 	}
 	return err == nil && bytes.Equal(digits, significand(strconv.AppendFloat(make([]byte, 0, 32), f, 'e', len(digits)-1, 64)))
+}
+
+// keepsDigits reports whether a JSON number has the same digits after it was decoded
+// as a float64, and encoded again. That is not so for 2^60, although it fits.
+func keepsDigits(number string) bool {
+	if len(number) <= floatDigits && !strings.ContainsAny(number, "eE") {
+		return true
+	}
+	f, err := strconv.ParseFloat(number, 64)
+	was := significand(append(make([]byte, 0, 32), number...))
+	is := significand(strconv.AppendFloat(make([]byte, 0, 32), f, 'e', -1, 64))
+	return err == nil && bytes.Equal(bytes.TrimRight(was, "0"), is)
 }
 
 // significand reduces a number to its digits, without leading zeros and exponent.

@@ -14,8 +14,6 @@ type node struct {
 	text  string  // the whole value
 	name  string  // if it is the member of an object
 	parts []*node // an object's members, or an array's elements
-
-	unknown []*node // the members of another object that may be added to this one
 }
 
 // parseTree returns the tree of some JSON, or an empty node if that is invalid.
@@ -31,7 +29,7 @@ func parseTree(data string) *node {
 func readNode(d *jsontext.Decoder, data string) (n *node, err error) {
 	start := d.InputOffset()
 	n = &node{kind: d.PeekKind()}
-	if _, err = d.ReadToken(); err == nil && (n.kind == '{' || n.kind == '[') {
+	if _, err = d.ReadToken(); err == nil && n.isComposite() {
 		err = n.readParts(d, data)
 	}
 	n.text = strings.TrimLeft(data[start:d.InputOffset()], ",: \t\r\n")
@@ -59,8 +57,11 @@ func (n *node) readParts(d *jsontext.Decoder, data string) error {
 	return err
 }
 
-// byName returns an object's members.
+// byName returns an object's members. Other values, and nil, have none.
 func (n *node) byName() map[string]*node {
+	if n == nil || n.kind != '{' {
+		return nil
+	}
 	members := make(map[string]*node, len(n.parts))
 	for _, m := range n.parts {
 		members[m.name] = m
@@ -68,15 +69,26 @@ func (n *node) byName() map[string]*node {
 	return members
 }
 
-// appendTo appends the JSON of n, with the unknown members whose names are in added.
-func (n *node) appendTo(b []byte, added map[string]bool) []byte {
-	if n.kind != '{' && n.kind != '[' {
+// isComposite reports whether n is an object or an array.
+func (n *node) isComposite() bool { return n.kind == '{' || n.kind == '[' }
+
+// edits has the JSON that replaces some nodes. "" removes a node.
+type edits map[*node]string
+
+// format returns the JSON of n after some edits.
+func (n *node) format(e edits) string { return string(n.appendTo(nil, e)) }
+
+func (n *node) appendTo(b []byte, e edits) []byte {
+	if text, isEdited := e[n]; isEdited {
+		return append(b, text...)
+	}
+	if !n.isComposite() {
 		return append(b, n.text...)
 	}
 	b = append(b, n.text[0])
 	start := len(b)
-	for i, part := range append(n.parts[:len(n.parts):len(n.parts)], n.unknown...) {
-		if i >= len(n.parts) && !added[part.name] {
+	for _, part := range n.parts {
+		if text, isEdited := e[part]; isEdited && text == "" {
 			continue
 		}
 		if len(b) > start {
@@ -86,7 +98,7 @@ func (n *node) appendTo(b []byte, added map[string]bool) []byte {
 			b, _ = jsontext.AppendQuote(b, part.name) // the decoder has made it valid UTF-8
 			b = append(b, ':')
 		}
-		b = part.appendTo(b, added)
+		b = part.appendTo(b, e)
 	}
 	return append(b, n.text[len(n.text)-1])
 }
