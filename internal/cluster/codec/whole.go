@@ -8,17 +8,20 @@ import (
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"reflect"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 )
 
-// rejectSkipped makes an error of all that package json would skip: an unknown
-// member, a second member for one field, and the elements beyond an array's length.
-var rejectSkipped = jsonv2.JoinOptions(
-	json.DefaultOptionsV1(),
-	jsonv2.RejectUnknownMembers(true),
-	jsontext.AllowDuplicateNames(false),
-	json.UnmarshalArrayFromAnyLength(false),
+// These options make an error of all that package json would skip: an unknown member,
+// the elements beyond an array's length, and a second spelling of a field's name.
+var (
+	rejectUnknown = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true), json.UnmarshalArrayFromAnyLength(false))
+	// rejectSpellings rejects each name in another case, which costs no time.
+	rejectSpellings = jsonv2.JoinOptions(rejectUnknown, jsonv2.MatchCaseInsensitiveNames(false))
+	// rejectDuplicates is for a type that would accept such a name nevertheless.
+	rejectDuplicates = jsonv2.JoinOptions(rejectUnknown, jsontext.AllowDuplicateNames(false))
 )
 
 // UnmarshalWhole is like Unmarshal, but reports whether it has decoded all of data. If
@@ -34,7 +37,7 @@ func UnmarshalWhole(p any, data string) (isWhole bool) {
 	case r.maySkip:
 		return Unmarshal(p, data) == nil && jsonOf(v) == data
 	}
-	return jsonv2.Unmarshal([]byte(data), p, rejectSkipped) == nil && (!r.mayRound || allNumbers(data, keepsDigits))
+	return jsonv2.Unmarshal([]byte(data), p, r.options) == nil && (!r.mayRound || allNumbers(data, keepsDigits))
 }
 
 // reading says how a type is decoded.
@@ -42,6 +45,7 @@ type reading struct {
 	isBinary bool
 	maySkip  bool // a method decodes some part, and package json cannot tell what that skips
 	mayRound bool // some part is an interface, in which each number becomes a float64
+	options  jsonv2.Options
 }
 
 var readings sync.Map // reflect.Type to reading
@@ -50,7 +54,7 @@ func readingOf(t reflect.Type) reading {
 	if r, ok := readings.Load(t); ok {
 		return r.(reading)
 	}
-	r := reading{isBinary: IsBinary(t)}
+	r := reading{isBinary: IsBinary(t), options: rejectSpellings}
 	r.add(t, make(map[reflect.Type]bool))
 	readings.Store(t, r)
 	return r
@@ -64,7 +68,7 @@ func (r *reading) add(t reflect.Type, seen map[reflect.Type]bool) {
 	seen[t] = true
 	switch t.Kind() {
 	case reflect.Interface:
-		r.mayRound = true
+		r.mayRound, r.options = true, rejectDuplicates // that selects a faster decoder for interfaces
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		r.maySkip = r.maySkip || decodesJSON(reflect.PointerTo(t))
 		r.add(t.Elem(), seen)
@@ -72,8 +76,15 @@ func (r *reading) add(t reflect.Type, seen map[reflect.Type]bool) {
 		r.maySkip = r.maySkip || decodesJSON(reflect.PointerTo(t))
 		if s := shapeOf(t); !s.isOpaque {
 			for _, f := range s.fields {
-				r.add(t.Field(f.index).Type, seen)
+				r.addField(t.Field(f.index), seen)
 			}
 		}
 	}
+}
+
+func (r *reading) addField(f reflect.StructField, seen map[reflect.Type]bool) {
+	if options := strings.Split(f.Tag.Get("json"), ",")[1:]; slices.Contains(options, "embed") || slices.Contains(options, "case:ignore") {
+		r.options = rejectDuplicates
+	}
+	r.add(f.Type, seen)
 }
