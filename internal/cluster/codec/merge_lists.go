@@ -65,7 +65,8 @@ func findEquals(stored []*part, updated []*node) map[string]equal {
 			continue
 		}
 		e := equals[p.known.text]
-		if e.before++; e.before == 1 {
+		e.before++
+		if e.before == 1 {
 			e.stored = p.text
 		}
 		e.differ = e.differ || p.text != e.stored
