@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/journal"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -237,6 +238,7 @@ func TestKilledWhileWriting(t *testing.T) {
 // changed or deleted since may return, even if the other members have forgotten
 // the deletions.
 func TestOldCopyOfFolder(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, age := range map[string]time.Duration{"shorter than TombstoneTTL": time.Minute, "longer than TombstoneTTL": 5 * time.Minute} {
 		t.Run(name, func(t *testing.T) {
@@ -352,6 +354,7 @@ func TestSampleFolders(t *testing.T) {
 // TestStoredChangesReachOthers checks that a node that stores its data also
 // sends it, and that restored data does not replace newer data.
 func TestStoredChangesReachOthers(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Loss: 0.3})

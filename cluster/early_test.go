@@ -253,6 +253,7 @@ func (c *testCluster) startMany(count int, pause time.Duration, keys int) {
 // they ask are new as well. In some cases, the network loses packets, or the only
 // member that has the data is paused.
 func TestManyNewMembers(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		members int // that have the data
@@ -349,6 +350,7 @@ func TestStartOverSlowLink(t *testing.T) {
 // TestAllMembersAreNew starts members at the same moment that find no other ones. They
 // must not wait for each other.
 func TestAllMembersAreNew(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		const nodes = 15

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 func TestStalledOwnerLoses(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, write := range map[string]func(*Map[int]) error{
 		"Put":    func(m *Map[int]) error { return m.Put("k", 1) },

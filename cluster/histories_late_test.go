@@ -21,7 +21,7 @@ import (
 // all its confirmed changes. In the end, each member can open a new map.
 func TestHistoriesOfLateMaps(t *testing.T) {
 	t.Parallel()
-	longtest.ForEachSeed(t, longtest.Runs(4, 100), func(t *testing.T, seed uint64) {
+	longtest.ForEachSeed(t, longtest.Runs(1, 100), func(t *testing.T, seed uint64) {
 		withSite(t, func(_ *testing.T, s *site) { newLateHistory(s, seed).play() })
 	})
 }

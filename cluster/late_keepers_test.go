@@ -14,6 +14,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -205,6 +206,7 @@ func TestMapDroppedUnnoticedGetsKeeperAgain(t *testing.T) {
 
 // A keeper has dropped the map, and the other holder has just been cut off.
 func TestMapDroppedUnnoticedSkipsUnreachableHolder(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for _, test := range []struct {
 		keeper, unreachable string

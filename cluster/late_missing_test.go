@@ -10,6 +10,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // listedOrNot has the values of site.prepare for members that list their maps, and
@@ -39,6 +40,7 @@ func (s *site) blockedLoads(name string) string {
 }
 
 func TestDataDirectoryIsNotGivenUp(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, prepare := range listedOrNot {
 		t.Run(name, func(t *testing.T) {
@@ -106,6 +108,7 @@ func TestBlockedLoadIsProblemUntilRemoval(t *testing.T) {
 
 // The others have copied the maps of each lost host before the next one is lost.
 func TestHostsThatAreLostOneByOneBlockNoMap(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, prepare := range listedOrNot {
 		t.Run(name, func(t *testing.T) {
@@ -128,6 +131,7 @@ func TestHostsThatAreLostOneByOneBlockNoMap(t *testing.T) {
 
 // More workers vanish than there are servers, but never at the same time.
 func TestVanishedWorkersBlockNoMap(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	workers := []string{"w1", "w2", "w3", "w4"}
 	for name, vanish := range map[string]func(*site){
@@ -205,6 +209,7 @@ func TestVolumesUnderNewNamesBlockNoMap(t *testing.T) {
 
 // The missing members' lists of maps are final, because they were closing.
 func TestSmallerRestartBlocksOnlyMissingMaps(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withSite(t, func(t *testing.T, s *site) {
 		s.opts.Dir = "/data"

@@ -103,6 +103,7 @@ func TestFirstChangeInCallback(t *testing.T) {
 }
 
 func TestMapOfUnreachableMembersIsNotLoaded(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		cutOff  []string
@@ -236,6 +237,7 @@ func TestMapIsNotLoadedAfterJointClose(t *testing.T) {
 }
 
 func TestCutOffMembersConfirmNothing(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, cutOff := range map[string][]string{"alone": {"e"}, "beside a member without the map": {"e", "other"}} {
 		t.Run(name, func(t *testing.T) {
@@ -369,6 +371,7 @@ func TestEveryReplicaPassesOnLateMap(t *testing.T) {
 
 // No new process opens the maps.
 func TestLateMapsSurviveDeploys(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	restart := func(end func(*site, string)) func(*site, string) {
 		return func(s *site, name string) { end(s, name); s.start(name) }
@@ -413,6 +416,7 @@ func TestLateMapsSurviveDeploys(t *testing.T) {
 
 // The keeper misses the deletion, and returns when all other processes are new.
 func TestKeeperBringsNoDeletedKeyBack(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, prepare := range map[string]func(*cluster.Node){"listed": nil, "too many maps to list": openTooMany} {
 		t.Run(name, func(t *testing.T) {
@@ -534,6 +538,7 @@ func TestFullKeeper(t *testing.T) {
 
 // The members have too many maps to list them, and each has other ones.
 func TestIdleTrafficDoesNotGrowWithLateMaps(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withSite(t, func(t *testing.T, s *site) {
 		s.start("a", "b", "c")

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // hangOwner cuts the owner off until a handler has outlived its lease. The
@@ -65,6 +67,7 @@ func TestOverdueNodeTakesNoShards(t *testing.T) {
 
 // Without maps, the node has no writes to refuse.
 func TestOverdueNodeWithoutMapsTakesShards(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
 		c.start(threeVoters, func(m *counter) { m.hasNoMap = true })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -88,6 +89,7 @@ func TestRestartDoesNotEndWaitForReplica(t *testing.T) {
 
 // The only replica fails after the node has joined, and before the map has arrived.
 func TestStartWaitsForFailedReplica(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	partition := func(c *testCluster) { c.net.Partition([]string{"old"}) }
 	for name, test := range map[string]struct {

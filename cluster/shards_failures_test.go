@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -186,6 +187,7 @@ func TestFailedObserverHoldsUpNoFailover(t *testing.T) {
 
 // The disk of a member that is cut off is of no use to the next owner.
 func TestSyncOfCutOffOwnerFails(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for _, lease := range []time.Duration{2 * time.Second, time.Minute} { // it ends during Sync, or later
 		dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}

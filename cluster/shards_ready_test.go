@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -91,6 +92,7 @@ func TestMemberThatReachesNoOwnerIsNotReady(t *testing.T) {
 // Whatever stops shards on all members must not take them out of a load
 // balancer.
 func TestShardsLeaveMembersReady(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	t.Run("cold start", func(t *testing.T) {
 		withFleet(t, 0, 32, func(t *testing.T, f *fleet) {

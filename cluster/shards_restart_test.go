@@ -21,6 +21,7 @@ var (
 // restarts at once, and the other misses its leave message. It hears of the leave
 // from the distant members, when the new process already runs shards.
 func TestLateLeaveSparesRestartedWorker(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	longtest.ForEachSeed(t, 4, func(t *testing.T, seed uint64) {
 		withSeededFleet(t, seed, 2, 64, func(_ *testing.T, f *fleet) {

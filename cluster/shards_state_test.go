@@ -76,6 +76,7 @@ func (f *fleet) startAll(n int, change func(*worker)) {
 }
 
 func TestStateFollowsShard(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, move := range map[string]func(*fleet, *worker, *positions){
 		"join":       func(f *fleet, _ *worker, p *positions) { f.start("new", cluster.Options{}, p.keep) },

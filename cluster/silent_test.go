@@ -116,6 +116,7 @@ func watchArrivals(ctx context.Context, feeds []feed) *arrivals {
 // Members take turns in writing, from the moment at which others fall silent
 // until their failure is about to be detected.
 func TestSilentMemberDelaysNoChange(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	const pause, steps = 100 * time.Millisecond, 30
 	put := func(f feed, key string, value []byte) error { return f.values.Put(key, value) }
@@ -195,6 +196,7 @@ func TestSilentMembersDelayNoSync(t *testing.T) {
 // Members that are far away, or behind a full queue of the sender, answer late.
 // Going around them would send the same again over the link that is too slow.
 func TestSlowMemberIsNotSilent(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		latency time.Duration

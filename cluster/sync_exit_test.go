@@ -14,6 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -69,6 +70,7 @@ func (c *testCluster) wantFromSyncAndClose(n *Node, want error) {
 }
 
 func TestRejectedNodeConfirmsNothing(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		others    int
@@ -182,6 +184,7 @@ func TestCloseBehindNewFirewall(t *testing.T) {
 }
 
 func TestLastSurvivorConfirms(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	ends := map[string]func(*testCluster, string){"crash": (*testCluster).crash, "shut down": (*testCluster).kill}
 	for how, end := range ends {
@@ -223,6 +226,7 @@ func TestLastSurvivorOfNewCluster(t *testing.T) {
 // Any member crashes as soon as the last one has started, and the others close
 // much later. The last of them must still know that it was a crash.
 func TestScaleDownAfterEarlyCrash(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	const size = 6
 	for i := range size {

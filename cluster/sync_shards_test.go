@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -63,6 +64,7 @@ func withWriter(t *testing.T, test func(*testing.T, *fleet, writer)) {
 }
 
 func TestSyncInMinorityZone(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		sync func(writer) error

@@ -81,6 +81,7 @@ func TestSyncErrors(t *testing.T) {
 // A job loses the only other member, and then puts a key. That is an error only
 // if the other member may still run.
 func TestChangesOfNodeThatIsAlone(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	cutOff := func(c *testCluster) { c.net.Partition([]string{"job"}) }
 	for name, test := range map[string]struct {

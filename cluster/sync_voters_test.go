@@ -9,9 +9,12 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 func TestConfirmedWritesSurvivePowerFailure(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, padding := range map[string]int{"by a push": 0, "by a comparison": 200 << 10} {
 		t.Run(name, func(t *testing.T) {

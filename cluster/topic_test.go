@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -83,6 +84,7 @@ func TestTopicGaps(t *testing.T) {
 // A subscriber that is cut off gets no confirmations of its suspicions, so it
 // declares few members dead, and late. It also does not see who opens the topic.
 func TestGapOfSubscriberThatIsCutOff(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		timing    *memberlist.Config

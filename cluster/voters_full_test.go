@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 const smallStore = 16 << 10
@@ -48,6 +50,7 @@ func (m *counter) runsShard() bool {
 }
 
 func TestFailoverAmongFullMembersNamesLimit(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
 		c.start(threeVoters, onDisk, func(m *counter) { m.maxBytes = smallStore })

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 func aheadBy(d time.Duration) func(*counter) { return func(m *counter) { m.ahead = d } }
@@ -78,6 +79,7 @@ func (c *counterCluster) forget(change ...func(*counter)) (owner, blank *counter
 }
 
 func TestVoterWithoutMemoryDoesNotCount(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, storage := range map[string]func(*counter){"no directory": func(*counter) {}, "new directory": onDisk} {
 		t.Run(name, func(t *testing.T) {

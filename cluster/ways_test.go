@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -68,6 +69,7 @@ func (c *testCluster) medianTimeToAll(maps []*Map[string], size int) time.Durati
 // A change is gossiped at once: it waits neither for GossipInterval nor for a
 // comparison.
 func TestPutSpreadsInMilliseconds(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(30, asUsual)
@@ -203,6 +205,7 @@ func TestCloseAfterValueHasExpired(t *testing.T) {
 // Gossip misses a member now and then, and moves of shards would wait for it.
 // So a member also tells each other one about a change of its status or tags.
 func TestAllLearnOfStatusAtOnce(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(9, asUsual)

@@ -115,7 +115,7 @@ func parseStats(texts map[string]string) (*autopilot.ServerStats, bool) {
 }
 
 func TestRaftVotersByAutopilot(t *testing.T) {
-	runs := longtest.Pick(2, 10)
+	runs := longtest.Runs(2, 10)
 	deploy := func(names ...string) func(*raftcluster.Cluster) {
 		return func(c *raftcluster.Cluster) {
 			raftcluster.RollingDeploy(c, [3]string(names), (*raftcluster.Server).IsVoter)

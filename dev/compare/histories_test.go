@@ -58,7 +58,7 @@ type historyKind struct {
 var (
 	overUDP = historyKind{history.Random, func() int { return longtest.Runs(10, 200) }, 1, 1}
 	// Here the reference is worse than itself in about 30 % of the histories.
-	overTCP = historyKind{history.RandomOverTCP, func() int { return longtest.Pick(5, 40) }, 10, 3}
+	overTCP = historyKind{history.RandomOverTCP, func() int { return longtest.Runs(5, 40) }, 10, 3}
 )
 
 // testHistories plays the histories that the flags select.

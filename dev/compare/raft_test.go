@@ -84,7 +84,7 @@ func playRaft(t *testing.T, runs int, situation func(*raftcluster.Cluster), prog
 }
 
 func TestRaftVotersByEvents(t *testing.T) {
-	runs := longtest.Pick(4, 20)
+	runs := longtest.Runs(4, 20)
 	chance := 1 + runs/10 // an election with split votes can outlast a suspicion
 	for name, hazard := range map[string]struct {
 		play func(*raftcluster.Cluster)
@@ -148,7 +148,7 @@ func TestRaftLeaderStaysAVoterAfterTransferAndLeave(t *testing.T) {
 }
 
 func TestRaftLeaderIsRemovedIfItWaitsBeforeLeave(t *testing.T) {
-	runs := longtest.Pick(2, 10)
+	runs := longtest.Runs(2, 10)
 	for _, delay := range []time.Duration{5 * time.Millisecond, 60 * time.Millisecond} {
 		transfer := func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, delay, time.Second) }
 		for _, b := range []build{withSetting, withoutSetting} {

@@ -132,7 +132,7 @@ func forReference(ctx context.Context, inner memberlist.Transport) hashicorp.Tra
 // The seed restarts unnoticed, and joins nobody. The reference encodes its state
 // for each request, so the data comes about when the seed would start alone.
 func TestRestartedSeedAwaitsSlowReference(t *testing.T) {
-	longtest.ForEachSeed(t, longtest.Pick(4, 12), func(t *testing.T, _ uint64) {
+	longtest.ForEachSeed(t, longtest.Runs(4, 12), func(t *testing.T, _ uint64) {
 		withSlowSite(t, []string{"a", "b", "c", "d"}, 10_000, 4800*time.Millisecond, func(_ *testing.T, s *slowSite) {
 			s.Stop("ours")
 			time.Sleep(50 * time.Millisecond)

@@ -339,10 +339,11 @@ func receiver(d *ast.FuncDecl) *ast.Ident {
 }
 
 func TestNoInit(t *testing.T) {
-	wantPaths(t, "dev/mutate", "dev/querybench", "dev/release")
+	const onlyInTests = "internal/testutil/longtest"
+	wantPaths(t, "dev/mutate", "dev/querybench", "dev/release", onlyInTests)
 	for _, f := range sources(t) {
 		for _, d := range f.tree.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
+			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" && !f.matches(onlyInTests) {
 				t.Errorf("%s: init functions are not allowed in a library", f.at(fn))
 			}
 		}

@@ -21,6 +21,7 @@ func TestWriteWithoutBroadcastSpreads(t *testing.T) {
 // repairs. The second ends with reconnects, whose writes the application does not
 // pass on.
 func TestWritesSpreadAfterSecondOutage(t *testing.T) {
+	longtest.Require(t)
 	late := longtest.Allowance{Reason: "members lack writes until a periodic push/pull", Percent: 3} // see divergence
 	late.ForEachSeed(t, 10, func(t *testing.T) (isLate bool) {
 		withSets(t, "a b c d", func(_ *testing.T, c *setCluster) {

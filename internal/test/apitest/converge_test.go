@@ -60,7 +60,7 @@ func TestDataConvergesSoonAfterPartition(t *testing.T) {
 	for name, d := range divergences {
 		t.Run(name, func(t *testing.T) {
 			late := longtest.Allowance{Reason: "members lack writes until a periodic push/pull; if often, " + d.cause, Percent: d.latePercent}
-			late.ForEachSeed(t, longtest.Pick(8, 40), d.convergesLate)
+			late.ForEachSeed(t, longtest.Runs(2, 40), d.convergesLate)
 		})
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/core/inspect"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
@@ -204,6 +205,7 @@ func behindObstacles(t *testing.T, f func(b *bootstrap, start func(host string) 
 }
 
 func TestNewNodesWaitForTheirCluster(t *testing.T) {
+	longtest.Require(t)
 	behindObstacles(t, func(b *bootstrap, start func(string) *keeper, _ string, remove func()) {
 		keepers := []*keeper{start("a"), start("b")}
 		b.wantNoStart(keepers...)
@@ -299,6 +301,7 @@ func TestWaitingNodeRetriesFailedPartOfSource(t *testing.T) {
 }
 
 func TestWaitForClusterIsVisible(t *testing.T) {
+	longtest.Require(t)
 	behindObstacles(t, func(b *bootstrap, start func(string) *keeper, culprit string, _ func()) {
 		k := start("a")
 		b.wantNoStart(k)
@@ -342,6 +345,7 @@ func TestWaitForSeedIsOneWarning(t *testing.T) {
 
 // The operator restarts one node without the seed whose host is gone.
 func TestOneNodeWithoutSilentSeedEndsWait(t *testing.T) {
+	longtest.Require(t)
 	for name, setting := range map[string]func(*memberlist.Config){"default": func(*memberlist.Config) {}, "strict": strictly} {
 		t.Run(name, func(t *testing.T) {
 			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {

@@ -75,7 +75,7 @@ func TestMembersFindRestartedSeeds(t *testing.T) {
 			{[]string{"a", "b"}, 40, 70 * time.Second},
 		} {
 			t.Run(fmt.Sprint(name, c), func(t *testing.T) {
-				if t.Parallel(); c.others > 10 {
+				if t.Parallel(); c.others > 10 || c.downtime > time.Minute {
 					longtest.Require(t)
 				}
 				forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
@@ -204,6 +204,7 @@ func TestWaitOfFirstStartIsVisible(t *testing.T) {
 
 // Seeds that are gone for good look like seeds that are about to return.
 func TestSearchForLostSeedsIsBounded(t *testing.T) {
+	longtest.Require(t)
 	for _, c := range []struct {
 		name          string
 		stopped       int

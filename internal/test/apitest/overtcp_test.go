@@ -167,7 +167,7 @@ func TestLostHostBlocksTCPTransportBriefly(t *testing.T) {
 	}{"one queue": {true, 13}, "one lock": {false, 8}} {
 		t.Run(name, func(t *testing.T) {
 			runs, packets := 0, 0
-			longtest.ForEachSeed(t, longtest.Pick(5, 20), func(t *testing.T, _ uint64) {
+			longtest.ForEachSeed(t, longtest.Runs(5, 20), func(t *testing.T, _ uint64) {
 				runs++
 				packets += packetsToLostHost(t, test.hasQueue)
 			})

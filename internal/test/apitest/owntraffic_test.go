@@ -16,6 +16,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -166,6 +167,7 @@ func (s *survivor) wantLeaveToWarn() {
 }
 
 func TestOwnTrafficShowsNoContact(t *testing.T) {
+	longtest.Require(t)
 	promises := map[string]func(*survivor){
 		"readiness":  (*survivor).wantReadyAlone,
 		"lost hosts": (*survivor).wantLostHostsNoticed,

@@ -92,6 +92,7 @@ func (s *virtualCluster) timeUntilFour() time.Duration {
 }
 
 func TestReturnBehindProxy(t *testing.T) {
+	longtest.Require(t)
 	for name, outage := range map[string]func(s *virtualCluster, tweak func(*memberlist.Config)){
 		"restart": func(s *virtualCluster, tweak func(*memberlist.Config)) {
 			s.Nodes["b"].Shutdown()

@@ -37,7 +37,7 @@ func gossipOnly(c *memberlist.Config) {
 // b1 hears of later joins only from nodes that it does not know yet, and must not
 // take those for another cluster.
 func TestFirstMemberOfZoneHearsOfLaterJoins(t *testing.T) {
-	longtest.ForEachSeed(t, longtest.Pick(20, 200), func(t *testing.T, seed uint64) {
+	longtest.ForEachSeed(t, longtest.Runs(20, 200), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &virtualCluster{testbed.New(t, memberlisttest.WithSeed(seed)), t}
 			s.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})

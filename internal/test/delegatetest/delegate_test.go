@@ -78,9 +78,8 @@ func TestCorrectProgramsPass(t *testing.T) {
 func TestWrongProgramsGetTheirAdvice(t *testing.T) {
 	t.Parallel()
 	for name, p := range allWrong() {
-		t.Run(name, func(t *testing.T) {
-			_, waits := standstills[name]
-			if playsAll := slices.Contains(p.want, allElse); waits || playsAll && name != shortForwarding {
+		t.Run(strings.TrimPrefix(name, "*"), func(t *testing.T) {
+			if !strings.HasPrefix(name, "*") {
 				longtest.Require(t)
 			}
 			t.Parallel()
@@ -102,16 +101,16 @@ func TestWrongProgramsGetTheirAdvice(t *testing.T) {
 func TestSeedRepeatsFailure(t *testing.T) {
 	t.Parallel()
 	withoutTimes := func(out string, _ int) string { return regexp.MustCompile(`\(\d+\.\d+s\)`).ReplaceAllString(out, "") }
-	first := withoutTimes(run(t, "no Put"))
+	first := withoutTimes(run(t, "*no Put"))
 	var seed uint64
 	_, logged, _ := strings.Cut(first, longtest.SeedEnv+"=")
 	if _, err := fmt.Sscan(logged, &seed); err != nil {
 		t.Fatalf("there is no seed: %v\n%s", err, first)
 	}
-	if again := withoutTimes(run(t, "no Put", seed)); again != first {
+	if again := withoutTimes(run(t, "*no Put", seed)); again != first {
 		t.Errorf("the first run printed\n%s\nand the second one\n%s", first, again)
 	}
-	if other := withoutTimes(run(t, "no Put", seed+1)); strings.Contains(first, other[:strings.Index(other, "to repeat")]) {
+	if other := withoutTimes(run(t, "*no Put", seed+1)); strings.Contains(first, other[:strings.Index(other, "to repeat")]) {
 		t.Errorf("another seed gives the same failure:\n%s", other)
 	}
 }

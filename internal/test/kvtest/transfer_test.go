@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // The member c gets packets, but no streams. So it can get shards, but not their values.
 func TestOwnerWithoutDataDoesNotAnswer(t *testing.T) {
+	longtest.Require(t)
 	for name, stop := range map[string]func(*fleet, *cluster.Node){
 		"crash": func(f *fleet, _ *cluster.Node) { f.Crash("b") },
 		"drain": func(f *fleet, b *cluster.Node) { go b.Drain(f.t.Context()) },

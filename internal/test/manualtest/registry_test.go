@@ -98,6 +98,7 @@ func (c *fleet) wantAgreement(event string, after time.Duration) {
 }
 
 func TestRegistryPassesTestDelegate(t *testing.T) {
+	longtest.Require(t)
 	memberlisttest.TestDelegate(t, func(t *testing.T, conf *memberlist.Config) memberlisttest.Replica {
 		g, err := newRegistry(conf)
 		check(t, err)
@@ -165,6 +166,7 @@ func (c *fleet) awaitMembers() {
 
 // In the longer outage, the members declare each other dead.
 func TestRegistryAgreesAfterOutage(t *testing.T) {
+	longtest.Require(t)
 	withFleet(t, func(c *fleet) {
 		for _, test := range []struct{ outage, limit time.Duration }{
 			{200 * time.Millisecond, time.Second},
@@ -183,6 +185,7 @@ func TestRegistryAgreesAfterOutage(t *testing.T) {
 }
 
 func TestRegistryHidesReplacedMembers(t *testing.T) {
+	longtest.Require(t)
 	for name, test := range map[string]struct {
 		suffix string // of the new names
 		leaves bool

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 var nextKey = bytes.Repeat([]byte{2}, 32)
@@ -69,6 +70,7 @@ func (s *site) wantOnlyNextKey() {
 }
 
 func TestRotateKeyReachesMemberThatMoves(t *testing.T) {
+	longtest.Require(t)
 	for _, mover := range []string{"c", "visitor"} {
 		t.Run(mover, func(t *testing.T) {
 			atEachMoment(t, func(s *site, moveAndWait func(...*process)) {
@@ -93,6 +95,7 @@ func TestNewVisitorRotatesKeyOfMemberThatMoves(t *testing.T) {
 
 // The only other replica seems to have left, but this member is not the last one.
 func TestWriteOutlivesMoveOfOnlyReplica(t *testing.T) {
+	longtest.Require(t)
 	for call, confirm := range map[string]func(*site, *process) error{
 		"Sync":  func(s *site, p *process) error { defer s.net.Crash(p.name); return p.Sync(s.within(time.Minute)) },
 		"Close": func(_ *site, p *process) error { return p.Close() },

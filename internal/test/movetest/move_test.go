@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // settleTime is enough for a move, a change of health, and two leases.
@@ -26,6 +27,9 @@ func TestEachFeatureWorksAfterMove(t *testing.T) {
 		"all twice":        {inStart: names, later: names},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "all twice" { // which has the moves of all other cases
+				longtest.Require(t)
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				s := newSite(t)

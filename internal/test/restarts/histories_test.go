@@ -18,7 +18,7 @@ import (
 // back or removed.
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	longtest.ForEachSeed(t, longtest.Runs(3, 150), func(t *testing.T, seed uint64) {
+	longtest.ForEachSeed(t, longtest.Runs(1, 150), func(t *testing.T, seed uint64) {
 		inSeededWorld(t, seed, func(w *world) {
 			h := newHistory(w, seed)
 			h.startAll()

@@ -7,9 +7,12 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 func TestIdleStopWithinSecondIsJoint(t *testing.T) {
+	longtest.Require(t)
 	for _, gap := range []time.Duration{20 * time.Millisecond, 450 * time.Millisecond} {
 		for name, p := range map[string]program{"plain": plain, "without Drain": {noDrain: true}, "late maps": {lateMaps: true}} {
 			t.Run(fmt.Sprint(name, "/", gap), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -44,6 +45,7 @@ func (w *world) wantWaitsForSeeds(name, seed string) {
 }
 
 func TestNewMemberWaitsForSeeds(t *testing.T) {
+	longtest.Require(t)
 	for name, begin := range map[string]func(*world){
 		"alone":                func(w *world) { w.start(plain, "d") },
 		"with another new one": func(w *world) { w.start(plain, "d", "e") },

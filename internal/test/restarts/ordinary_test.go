@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // Each member can then run alone, and has all that the others have written.
 func TestJointStopCausesNoWait(t *testing.T) {
+	longtest.Require(t)
 	for name, slow := range map[string]program{
 		"plain": plain, "c lingers": {linger: 500 * time.Millisecond}, "c saves late": {saveAfter: 2 * time.Second},
 		"c closes without Drain": {noDrain: true, saveAfter: time.Millisecond},

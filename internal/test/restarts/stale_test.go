@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -49,6 +50,7 @@ func TestShardsWaitForMemberThatClosedLast(t *testing.T) {
 }
 
 func TestTwelveMembersStartInOrder(t *testing.T) {
+	longtest.Require(t)
 	inWorld(t, func(w *world) {
 		var names []string
 		for i := range 12 {
@@ -181,6 +183,7 @@ func TestWorkersWaitForStorage(t *testing.T) {
 }
 
 func TestShardsWaitForSlowTransfer(t *testing.T) {
+	longtest.Require(t)
 	inWorld(t, func(w *world) {
 		w.begin(plain, "a", "c")
 		_ = w.stop("a")
@@ -231,6 +234,7 @@ func TestShardsWaitForSlowCallback(t *testing.T) {
 
 // The last voter has a lease for some seconds after the others have closed.
 func TestMajorityHasAllConfirmedWrites(t *testing.T) {
+	longtest.Require(t)
 	for name, p := range map[string]program{
 		"three voters":      {voters: abc},
 		"five voters":       {voters: []string{"a", "b", "c", "d", "e"}},

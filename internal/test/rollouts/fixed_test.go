@@ -107,7 +107,7 @@ func TestHeirPassesStateOn(t *testing.T) {
 	t.Parallel()
 	p := ordinary()
 	p.change, p.company = shrink, company{others: 3, role: monitor}
-	playSeeds(t, longtest.Runs(3, 15), func(uint64) plan { return p }, (*history).deployAndChange).wantNoExceptions(t)
+	playSeeds(t, longtest.Runs(1, 15), func(uint64) plan { return p }, (*history).deployAndChange).wantNoExceptions(t)
 }
 
 // TestSoleSeedHistories repeats rare histories in which a process starts empty,

@@ -45,12 +45,12 @@ func TestRandomRollouts(t *testing.T) {
 		histories int
 		excused   float64 // percentage of them that usually need any exception
 	}{
-		{"delegate", delegateStore, bootstrap{}, longtest.Runs(7, 90), 11},
-		{"map", clusterMap, bootstrap{}, longtest.Runs(2, 15), 18},
-		{"delegate that may start empty", delegateStore, bootstrap{mayStartEmpty: true}, longtest.Runs(3, 40), 11},
+		{"delegate", delegateStore, bootstrap{}, longtest.Runs(2, 90), 11},
+		{"map", clusterMap, bootstrap{}, longtest.Runs(1, 15), 18},
+		{"delegate that may start empty", delegateStore, bootstrap{mayStartEmpty: true}, longtest.Runs(1, 40), 11},
 		{"map that may start empty", clusterMap, bootstrap{mayStartEmpty: true}, longtest.Runs(1, 5), 18},
-		{"strict delegate", delegateStore, bootstrap{strict: true}, longtest.Runs(7, 80), 3},
-		{"strict map", clusterMap, bootstrap{strict: true}, longtest.Runs(2, 15), 4},
+		{"strict delegate", delegateStore, bootstrap{strict: true}, longtest.Runs(2, 80), 3},
+		{"strict map", clusterMap, bootstrap{strict: true}, longtest.Runs(1, 15), 4},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

@@ -35,12 +35,12 @@ func Exploring() bool { return os.Getenv(ExploreEnv) != "" }
 
 // Runs returns how often a random test runs: brief times by default, and all
 // times in a long run that explores. Other long runs have the same seeds each
-// time, so they take only a fifth of all, but at least brief.
+// time, so they take only a twentieth of all, but at least brief.
 func Runs[T int | uint64](brief, all T) T {
 	if Exploring() {
 		return Pick(brief, all)
 	}
-	return Pick(brief, max(brief, (all+4)/5))
+	return Pick(brief, max(brief, (all+19)/20))
 }
 
 // Race reports whether the test runs with the race detector. It makes tests

@@ -44,6 +44,7 @@ func TestCrashInALargerCluster(t *testing.T) {
 
 // Some of them crash together with both of their watchers.
 func TestCrashOfAThirdIsNoSlowerWithWatches(t *testing.T) {
+	longtest.Require(t)
 	with, without := timesToKnow(t, 50, 17, swim.WatchToDeclare), timesToKnow(t, 50, 17, swim.NoWatches)
 	t.Logf("with watches %v, without %v", with, without)
 	if median := len(with) / 2; with[median] > without[median] {

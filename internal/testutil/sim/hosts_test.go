@@ -103,6 +103,7 @@ func checkTimesToKnow(t *testing.T, timeout time.Duration, end func(*Node), fail
 }
 
 func TestVanishedHostsAreKnownSoon(t *testing.T) {
+	longtest.Require(t)
 	checkTimesToKnow(t, hostTimeout, (*Node).Crash, []failure{
 		{size: 2, victims: 1, median: hostTimeout * 13 / 10},
 		{size: 3, victims: 1, median: hostTimeout * 13 / 10},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // formedCluster returns a cluster whose members have probed each other for some
@@ -50,6 +51,7 @@ func wantAtMost[T int | time.Duration](t *testing.T, what string, got, limit T) 
 // then reach members that have just heard from the accused. Machine.mayBeOutdated
 // treats them as suspicions.
 func TestDeathsFromEndedPartitionAreChecked(t *testing.T) {
+	longtest.Require(t)
 	const size, runs = 30, 20
 	deaths := 0
 	for seed := range uint64(runs) {

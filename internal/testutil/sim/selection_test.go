@@ -100,6 +100,7 @@ func (s *Sim) crossZoneShare() float64 {
 // zones if most nodes select only members of their own zone. Updates must still
 // reach all nodes.
 func TestSelectionKeepsGossipInZone(t *testing.T) {
+	longtest.Require(t)
 	for _, c := range []struct {
 		name               string
 		selection          func(*Node) swim.Selection

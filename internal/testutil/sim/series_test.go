@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // A member changes its metadata just after a join, while no packets reach the
@@ -27,6 +29,7 @@ func TestNewcomerLearnsWhatGossipMissed(t *testing.T) {
 // One join merges two clusters. Gossip then has so much to spread that a member
 // may miss a part of it. Lost packets make that happen in a third of the runs.
 func TestMergedClustersAgreeSoon(t *testing.T) {
+	longtest.Require(t)
 	const runs = 16
 	var longest time.Duration
 	for seed := range uint64(runs) {
