@@ -24,13 +24,17 @@ func (m *Machine) youngReason() error {
 		wait = min(wait, timeout)
 	}
 	switch {
-	case !m.clock.isBefore(m.findableSince().Add(wait)):
+	case !m.clock.isBefore(m.findableSince().Add(wait)) && !slices.ContainsFunc(m.survey.peers, (*peer).mayStillAck):
 		return nil
 	case m.isStrict:
 		return fmt.Errorf("%w: that takes %v", errYoung, wait)
 	}
 	return fmt.Errorf("%w: wait %v, or set Config.MayStartEmpty if the state refills itself", errYoung, wait)
 }
+
+// mayStillAck reports whether a seed has only just begun to refuse connections. A
+// sidecar's refusal arrives before the ack of the process behind it.
+func (p *peer) mayStillAck() bool { return p.isPinged() && p.unacked <= 1 }
 
 // findableSince returns since when running members can find the node. They look only
 // at the seeds, so another node becomes findable by joining one, however old it is.
@@ -51,7 +55,7 @@ func (m *Machine) noteConnected() {
 	if !m.connected.IsZero() || len(m.survey.seeds) == 0 {
 		return
 	}
-	if err := m.seedsReason(); m.facts.Others > 0 || err == nil || errors.Is(err, errPinging) {
+	if err := m.seedsReason(); m.facts.Others > 0 || err == nil || err == errPinging {
 		m.connected = m.clock.now
 	}
 }
