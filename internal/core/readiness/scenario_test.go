@@ -53,7 +53,7 @@ func peerOf(name string) Peer {
 
 // seedOf returns a seed with an address for each letter. One that ends with ? does
 // not exist, the lookup of one that ends with ! fails, and that of one that ends with
-// ... has not ended.
+// ... has not ended. One that ends with = is a host name that resolves.
 func seedOf(text string) Seed {
 	switch {
 	case strings.HasSuffix(text, "?"):
@@ -63,8 +63,9 @@ func seedOf(text string) Seed {
 	case strings.HasSuffix(text, "..."):
 		return Seed{Text: text}
 	}
-	seed := Seed{Text: text}
-	for _, p := range peersOf(strings.Split(text, "")) {
+	letters, isHostName := strings.CutSuffix(text, "=")
+	seed := Seed{Text: text, IsHostName: isHostName}
+	for _, p := range peersOf(strings.Split(letters, "")) {
 		seed.Addrs = append(seed.Addrs, p.Addr)
 	}
 	return seed

@@ -43,15 +43,21 @@ func (m *Machine) findableSince() time.Time {
 	case len(m.survey.seeds) == 0:
 		return m.facts.Since
 	case m.facts.Others > 0 && !m.survey.isOwnSeed():
-		return earliest(m.verdict.Met, m.clock.now)
+		return latest(earliest(m.verdict.Met, m.clock.now), earliest(m.connected, m.clock.now))
 	}
 	return earliest(m.connected, m.clock.now)
 }
 
 // noteConnected records the first sign that discovery and the network work: the node
 // has a member, or all seeds have answered. What has kept it from its seeds before may
-// have kept the running members from it, too.
+// have kept the running members from it, too. For a node that needs a running seed, the
+// sign counts only while one runs.
 func (m *Machine) noteConnected() {
+	mayRun := func(p *peer) bool { return p.isRunningSeed() || p.isSeed && p.isMember }
+	if m.needsRunningSeed() && !slices.ContainsFunc(m.survey.peers, mayRun) {
+		m.connected = time.Time{}
+		return
+	}
 	if !m.connected.IsZero() || len(m.survey.seeds) == 0 {
 		return
 	}

@@ -367,7 +367,6 @@ func TestNodeStartsAloneIfSeedsHaveAnswered(t *testing.T) {
 		within time.Duration
 	}{
 		"they refuse connections":      {func(b *bootstrap) discover.Source { return b.seeds("a", "b", "c") }, 10 * time.Second},
-		"the node is none of them":     {func(b *bootstrap) discover.Source { return b.seeds("b") }, 10 * time.Second},
 		"a test has yet to start them": {func(b *bootstrap) discover.Source { b.Transport("b"); return b.seeds("a", "b") }, 22 * time.Second},
 		"their name does not exist":    {func(*bootstrap) discover.Source { return discover.Static("b.test") }, time.Minute},
 		"there are no SRV records":     {func(*bootstrap) discover.Source { return missingRecords }, time.Minute},
