@@ -45,12 +45,15 @@ const (
 	// enough to find a seed, so all together try it about every two seconds.
 	restartPausePerMember = restartPause / 4
 
-	// While all seeds are lost, a pause is at most lostPause, plus a random part of
-	// up to lostPausePerMember for each member. All members together then make up to
-	// four attempts per second, evenly spread. So one of them finds a restarted seed
-	// before that founds a cluster, however long it was down.
+	// In the first restartTime after all seeds are lost, a pause is at most
+	// lostPause, plus a random part of up to lostPausePerMember for each member.
+	// All members together then make up to four attempts per second. So one of
+	// them finds a restarted seed before that founds a cluster.
 	lostPause          = 2 * time.Second
 	lostPausePerMember = 500 * time.Millisecond
+	// Afterwards the seeds may be gone for good. The members then take turns, at
+	// most turnGap apart, which leaves a join 3 seconds of readiness.FirstAfter.
+	turnGap = 7 * time.Second
 
 	// verifyPause is the first pause for the sources of kind refusing. With its
 	// random part, it is at most readiness.RefusalKept.
@@ -73,7 +76,6 @@ type facts struct {
 	kind         kind
 	attempts     int  // since it was added, or since the latest source.resetPause
 	manyDeparted bool // half of the members have failed or left since its latest attempt; ends with the next one
-	lostSeeds    bool // see source.hasLostSeeds, and Joiner.isWorthFinding
 	seedFacts
 }
 
@@ -161,6 +163,17 @@ func (f *facts) quickPause() time.Duration {
 // quickTimeout returns the time after which a quick attempt is given up. A new
 // process waits for more than two of them.
 func (f *facts) quickTimeout() time.Duration { return 2 * f.probeInterval }
+
+// untilTurn returns the time until a member's next turn to try the lost seeds. rank
+// is its place among the members, from 0. Random pauses of the same mean length would
+// leave gaps in which a restarted seed founds a cluster. So the turns are evenly
+// spaced on the wall clock.
+func untilTurn(now time.Time, rank, members int) time.Duration {
+	meanSearchPause := scale(searchPause, members) * 5 / 4
+	round := min(turnGap*time.Duration(members), meanSearchPause)
+	turn := now.Add(-round * time.Duration(rank) / time.Duration(members))
+	return round - turn.Sub(turn.Truncate(round))
+}
 
 // scale extends a pause in proportion to a number of members above
 // fullRateMembers, up to restPause.

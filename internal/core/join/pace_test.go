@@ -3,6 +3,7 @@ package join
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -56,6 +57,27 @@ func TestLastQuickAttemptIsJustBeforeShardsStart(t *testing.T) {
 	}
 	if got, want := fmt.Sprint(times), "[1s 2s 3s 4s 4.5s 4.75s 4.875s 4.975s]"; got != want {
 		t.Errorf("attempts at %s, want %s", got, want)
+	}
+}
+
+func TestTurnsLeaveNoGap(t *testing.T) {
+	begun := time.Unix(1e9, 12345)
+	for _, members := range []int{1, 2, 5, 6, 20, 300} {
+		times := []time.Time{begun}
+		for rank := range members {
+			for now := begun; now.Sub(begun) < time.Hour; times = append(times, now) {
+				now = now.Add(untilTurn(now, rank, members))
+			}
+		}
+		slices.SortFunc(times, time.Time.Compare)
+		for i := 1; times[i].Sub(begun) < time.Hour; i++ {
+			if gap := times[i].Sub(times[i-1]); gap > turnGap {
+				t.Fatalf("%d members make no attempt for %v", members, gap)
+			}
+		}
+		if limit := max(int(time.Hour/turnGap), members*int(time.Hour/searchPause)) + 2*members + 1; len(times) > limit {
+			t.Errorf("%d members make %d attempts in an hour, want at most %d", members, len(times), limit)
+		}
 	}
 }
 

@@ -46,6 +46,7 @@ type source struct {
 	// Guarded by Joiner.mu:
 	seeds        seeds
 	hadSeeds     bool        // seeds was not always empty
+	lostAt       time.Time   // see noteLostSeeds
 	hasAdopted   bool        // the kind called: a polled source has ended, and has left its seeds to it
 	latest       *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
 	gap          error       // that of latest, or of the attempt in progress
@@ -118,6 +119,16 @@ func (s *source) hasLostSeeds() bool {
 		return false
 	}
 	return !slices.ContainsFunc(s.seeds.list, func(x *seed) bool { return len(x.joined) > 0 || x.outcome == stranger })
+}
+
+// noteLostSeeds records since when the source has lost its seeds. lostAt is zero while
+// it has not, or a restarted seed would gain nothing from this node.
+func (s *source) noteLostSeeds(now time.Time, isWorthFinding bool) {
+	if isWorthFinding && s.hasLostSeeds() {
+		s.lostAt = earliest(s.lostAt, now)
+	} else {
+		s.lostAt = time.Time{}
+	}
 }
 
 // update records what an attempt has shown about the seeds.

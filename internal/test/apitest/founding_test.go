@@ -211,8 +211,8 @@ func TestSearchForLostSeedsIsBounded(t *testing.T) {
 		others, limit int
 	}{
 		{"one seed remains", 1, 10, 25},
-		{"one member remains", 2, 1, 31},
-		{"ten members remain", 2, 10, 240},
+		{"one member remains", 2, 1, 9},
+		{"ten members remain", 2, 10, 20},
 	} {
 		inBootstrap(t, func(b *bootstrap) {
 			var calls atomic.Int64
