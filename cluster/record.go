@@ -24,6 +24,10 @@ type dirRecord struct {
 	// BeganBlank means that the directory may have replaced a lost one. As a voter, its
 	// member then counts only when it has caught up. Directories of 0.17.0 count.
 	BeganBlank bool `json:"beganBlank,omitempty"`
+
+	// HasMet says whether a process with the directory has had another member, except a
+	// visitor. Directories of 0.18.0 do not say: see restoreRecord.
+	HasMet *bool `json:"hasMet,omitempty"`
 }
 
 // restoreRecord reads the record of the previous process. n.mu is held.
@@ -34,9 +38,31 @@ func (n *Node) restoreRecord(r *replica.Restorer) {
 	}
 	record.BeganBlank = record.BeganBlank || record.Unstarted
 	record.ID = cmp.Or(record.ID, n.store.Process)
+	record.HasMet = cmp.Or(record.HasMet, new(hasSharedMap(r)))
+	n.disk.hasMet = *record.HasMet
 	n.serving.successions.restore(record)
 	n.disk.hasStarted, n.store.HasRun = !record.Unstarted, !record.Unstarted
 	n.store.SetAnnotation(record.encode())
+}
+
+// hasSharedMap reports whether another member, or a visitor, has had a stored map.
+func hasSharedMap(r *replica.Restorer) bool {
+	for _, stored := range r.Maps {
+		if stored.Current < format.NeverShared {
+			return true
+		}
+	}
+	return false
+}
+
+// recordMeeting waits until the node has another member, and notes that in the record.
+func (n *Node) recordMeeting() {
+	for v := range n.views(n.closing) {
+		if len(n.serving.seeds.addressesOf(v)) > 0 {
+			n.updateRecord(func(r *dirRecord) { r.HasMet = new(true) })
+			return
+		}
+	}
 }
 
 // updateRecord changes the record, which is then stored like a change of a map.

@@ -11,10 +11,11 @@ import (
 
 // isCautious reports whether the node founds no cluster while a seed is silent. One that
 // has only called Join is not: a program for hashicorp/memberlist does not wait until
-// it is ready, and expects no retries. The lock must be held.
+// it is ready, and expects no retries. One that has run before is cautious even without
+// a source. The lock must be held.
 func (j *Joiner) isCautious() bool {
 	hasPolled := j.called.hasAdopted || slices.ContainsFunc(j.sources, func(s *source) bool { return s.kind == polled })
-	return hasPolled && j.status.NeedsState && !j.Strict && !j.Holders.MayGiveUp()
+	return (hasPolled || j.hasRun) && j.status.NeedsState && !j.Strict && !j.Holders.MayGiveUp()
 }
 
 // onlyNotFound reports whether all causes of an error say that a name does not exist.
