@@ -537,13 +537,14 @@ func TestSlowWatcher(t *testing.T) {
 }
 
 // TestSeedFailsDuringStart kills the only other member before it has sent its
-// data. Start must still return.
+// data. The node is a seed, too, so Start must still return.
 func TestSeedFailsDuringStart(t *testing.T) {
 	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		c.put(openMaps(c.nodes)[0], "tea", 250)
 		c.net.SetAll(memberlisttest.Conditions{Latency: 200 * time.Millisecond})
 		n := c.new("late")
+		n.serving.seeds.source = fixedSeeds(c.net.Addr("n0"), c.net.Addr("late"))
 		openMaps([]*Node{n})
 		started := make(chan error)
 		go func() { started <- n.Start(t.Context()) }()

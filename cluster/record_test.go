@@ -19,7 +19,7 @@ func TestDirRemembersStart(t *testing.T) {
 		var dir string
 		process := func(starts, wantStarted bool) {
 			t.Helper()
-			n := c.new("a")
+			n := c.new("n0")
 			if dir = n.opts.Dir; !starts {
 				n.opts.MinMembers = 2
 			}

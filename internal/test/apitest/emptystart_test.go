@@ -462,7 +462,7 @@ func TestOtherProgramsStartBesideSilentSeed(t *testing.T) {
 func TestEndOfRunDoesNotEndWait(t *testing.T) {
 	inBootstrap(t, func(b *bootstrap) {
 		b.Partition([]string{"gone"})
-		for host, source := range map[string]discover.Source{"a": b.seeds("gone"), "b": failingSource, "c": hangingSource} {
+		for host, source := range map[string]discover.Source{"a": b.seeds("a", "gone"), "b": failingSource, "c": hangingSource} {
 			m := b.create(host, new(nodetest.App))
 			runFor(500*time.Millisecond, m, source)
 			if readyWithin(m, 4*time.Minute) == nil {
