@@ -120,7 +120,7 @@ func TestPutAfterRestart(t *testing.T) {
 		time.Sleep(time.Second)
 		c.kill("n2")
 		c.put(maps[1], "tea", 2)
-		restarted := c.new("n2")
+		restarted := c.newWith("n2", func(conf *memberlist.Config) { conf.MayStartEmpty = true }) // does not wait to be found
 		restarted.opts.Seeds = nil
 		maps[2] = openMaps([]*Node{restarted})[0]
 		c.mustStart(restarted)
