@@ -193,7 +193,7 @@ func TestRestartWithoutSeedsWaitsToBeFound(t *testing.T) {
 
 		err := startCounters(5*time.Second, b.newCounter(dirs, "a", cluster.Options{}))
 		if text := fmt.Sprint(err); !strings.Contains(text, "running members") || !strings.Contains(text, "MayStartEmpty") {
-			t.Errorf("the error of Start lacks the cause or the way out: %v", err)
+			t.Fatalf("the error of Start lacks the cause or the way out: %v", err)
 		}
 		for _, c := range []struct {
 			setting func(*memberlist.Config)
