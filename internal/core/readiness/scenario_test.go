@@ -135,6 +135,8 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 		s.members = slices.DeleteFunc(s.members, func(p Peer) bool { return p == peerOf(args[0]) })
 		f.Others, f.Version = len(s.members), f.Version+1
 		s.m.Departed(s.now, peerOf(args[0]).Addr, verb == "leaves")
+	case "mistaken": // a ping for another node arrives
+		s.m.Mistaken(s.now)
 	case "pinged":
 		s.m.Reached()
 		f.Received = s.now

@@ -24,12 +24,24 @@ func (m *Machine) youngReason() error {
 		wait = min(wait, timeout)
 	}
 	switch {
-	case !m.clock.isBefore(m.findableSince().Add(wait)) && !slices.ContainsFunc(m.survey.peers, (*peer).mayStillAck):
+	case !m.clock.isBefore(m.endOfWait(wait)) && !slices.ContainsFunc(m.survey.peers, (*peer).mayStillAck):
 		return nil
 	case m.isStrict:
 		return fmt.Errorf("%w: that takes %v", errYoung, wait)
 	}
 	return fmt.Errorf("%w: wait %v, or set Config.MayStartEmpty if the state refills itself", errYoung, wait)
+}
+
+// Mistaken records that a ping for another node has arrived at this node's address.
+func (m *Machine) Mistaken(now time.Time) { m.mistakenAt = now }
+
+// endOfWait returns when running members have had their time. While they still ping a
+// predecessor with another name, they take their seed for alive, and do not retry it.
+// They need less than half of the wait after their last ping. Such pings may also come
+// from another cluster, so they prolong the wait only up to FirstInDoubt.
+func (m *Machine) endOfWait(wait time.Duration) time.Time {
+	since := m.findableSince()
+	return latest(since.Add(wait), earliest(m.mistakenAt.Add(wait/2), since.Add(FirstInDoubt)))
 }
 
 // mayStillAck reports whether a seed has only just begun to refuse connections. A
