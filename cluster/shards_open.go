@@ -59,9 +59,10 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 // write for it. Meanwhile, a node that has maps open takes no shards of any name.
 //
 // To that end, the voters and the members that call Run give all their changes of maps
-// the time of the epochs. It can stay ahead of the wall clocks after a quick restart of
-// all voters that have crashed, a clock error or RestartAbove. Other members' changes
-// can then lose to earlier ones that they have not seen yet.
+// the time of the epochs. It can stay ahead of the wall clocks after a clock error or
+// RestartAbove. Other members' changes can then lose to earlier ones that they have not
+// seen yet. Crashes do not move it ahead. Instead, if all voters with an Options.Dir
+// crash and restart at once, the shards and Node.Start wait up to 17 seconds longer.
 //
 // [Node.Sync] also waits for a majority of the voters if it is given the
 // context of a shard or its handler. [Node.Quorum] is unrelated to shards: it

@@ -81,7 +81,7 @@ func (s *Shards) quorumObstacle(owner string) string {
 	s.lockCurrent()
 	defer s.mu.Unlock()
 	q, v := s.voters, s.view
-	reason := cmp.Or(q.conflict(v, s.machine.Conflicts()), q.tooFew(v))
+	reason := cmp.Or(q.conflict(v, s.machine.Conflicts()), q.tooFew(v), q.recovering(v))
 	m := v.find(owner)
 	isIdle := m != nil && m.Offers[q.shards].Idle
 	switch {
