@@ -35,8 +35,10 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // streams, gets the error, too. A leave without Close looks like a change of address,
 // so the last member waits a few seconds for that member: see ChangeKeys.
 //
-// With Options.Dir, the changes are on the disk even if Sync returns
-// ErrNotConfirmed.
+// The same holds after a restart from Options.Dir. The replicas of the previous
+// process count as unreachable until this one meets them, even those with a Dir
+// that closed together with it. With Options.Dir, the changes are on the disk even
+// if Sync returns ErrNotConfirmed.
 //
 // A visitor confirms no changes. Without Options.Dir, its own Sync returns
 // ErrNotConfirmed if no member has the map open.

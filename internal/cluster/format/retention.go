@@ -24,12 +24,16 @@ type Retention struct {
 	// Closed has Announcement.Spaces of those Holders that were closing, by name. Such
 	// a member takes no further maps.
 	Closed map[string]string
+	// Replicas are the members that may run, or restart, after the end of this process.
+	// It is nil if the records do not say.
+	Replicas []string
 }
 
 // Equal reports whether r and other have the same content.
 func (r Retention) Equal(other Retention) bool {
 	return r.Horizon == other.Horizon && slices.Equal(r.Holders, other.Holders) &&
-		slices.Equal(r.Unreachable, other.Unreachable) && maps.Equal(r.Closed, other.Closed)
+		slices.Equal(r.Unreachable, other.Unreachable) && maps.Equal(r.Closed, other.Closed) &&
+		slices.Equal(r.Replicas, other.Replicas)
 }
 
 // Holder is a member that may return with data.
@@ -42,6 +46,8 @@ type Holder struct {
 const (
 	// horizonKey is not empty, which is the key of the origin's entry.
 	horizonKey = "\x00"
+	// replicasKey marks a list of Retention.Replicas.
+	replicasKey = "\x00"
 	// noAge stands for entries.Never.
 	noAge = math.MaxUint32 >> 1
 	// closedState is the state of an item that begins an empty list in Retention.Closed.
@@ -56,6 +62,7 @@ func (w Recorder) AppendRetention(origin []byte, r Retention) []byte {
 	for _, name := range slices.Sorted(maps.Keys(r.Closed)) {
 		origin = appendClosed(origin, name, r.Closed[name])
 	}
+	origin = appendReplicas(origin, r.Replicas)
 	for _, name := range r.Unreachable {
 		origin = w.appendHolder(origin, Holder{Name: name, Since: entries.Never, IsAbsent: true})
 	}
@@ -83,6 +90,21 @@ func appendClosed(b []byte, name, spaces string) []byte {
 	return b
 }
 
+// appendReplicas appends lists in the form of appendClosed, with replicasKey as their
+// member. Older releases skip them, because no holder has that name.
+func appendReplicas(b []byte, names []string) []byte {
+	if names != nil && len(names) == 0 {
+		return appendItem(b, closedState, replicasKey)
+	}
+	for list := range slices.Chunk(names, MaxListed) {
+		b = appendItem(b, closedState+uint32(len(list)), replicasKey)
+		for _, name := range list {
+			b = appendItem(b, 0, name)
+		}
+	}
+	return b
+}
+
 func appendItem(b []byte, state uint32, name string) []byte {
 	return field.AppendString(binary.LittleEndian.AppendUint32(append(b, flagRemoved), state), name)
 }
@@ -93,8 +115,11 @@ func (r *reader) retention(now time.Duration) *Retention {
 	retention := &Retention{Horizon: sinceOf(state, now), Closed: make(map[string]string)}
 	for !r.Empty() {
 		state, name := r.item()
+		isList := state >= closedState && state <= closedState+MaxListed
 		switch h := (Holder{Name: name, Since: sinceOf(state, now), IsAbsent: state&1 != 0}); {
-		case state >= closedState && state <= closedState+MaxListed:
+		case isList && name == replicasKey:
+			retention.Replicas = r.appendNames(retention.Replicas, state-closedState)
+		case isList:
 			retention.Closed[name] = r.spaces(state - closedState)
 		case h.IsAbsent && h.Since == entries.Never:
 			retention.Unreachable = append(retention.Unreachable, name)
@@ -113,6 +138,18 @@ func (r *reader) spaces(n uint32) string {
 		ids = AppendID(ids, id)
 	}
 	return string(ids)
+}
+
+// appendNames appends the names of n items. The result is not nil.
+func (r *reader) appendNames(names []string, n uint32) []string {
+	if names == nil {
+		names = []string{}
+	}
+	for range n {
+		_, name := r.item()
+		names = append(names, name)
+	}
+	return names
 }
 
 func (r *reader) item() (state uint32, name string) {

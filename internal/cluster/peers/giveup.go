@@ -33,7 +33,7 @@ func (s *Departures) Rivals(now time.Duration, replicas int) (rivals []string) {
 			continue
 		}
 		mayGrow := isLast && now-d.At <= maxGap
-		if together := names[first : i+1]; mayGrow || isOutnumbered(d.survivors, len(together)) {
+		if together := names[first : i+1]; mayGrow || IsOutnumbered(d.survivors, len(together)) {
 			rivals = append(rivals, together...)
 		}
 		first = i + 1
@@ -48,8 +48,8 @@ func (d *Departure) mayBeLostWith(previous *Departure, maxGap time.Duration) boo
 	return d.At-previous.At <= maxGap && d.reachedAt <= previous.At
 }
 
-// isOutnumbered reports whether some replicas may be the ones that are cut off.
-func isOutnumbered(replicas, rivals int) bool { return replicas < max(2, rivals) }
+// IsOutnumbered reports whether some replicas may be the ones that are cut off.
+func IsOutnumbered(replicas, rivals int) bool { return replicas < max(2, rivals) }
 
 // GiveUp stops waiting for the members that have been gone for UnreachableTimeout,
 // unless this member is alone or outnumbered. replicas is the number of living
@@ -58,7 +58,7 @@ func isOutnumbered(replicas, rivals int) bool { return replicas < max(2, rivals)
 // A member with a data directory still counts for the maps that it lists. If it has
 // too many to list them, it counts until its late maps have been copied.
 func (s *Departures) GiveUp(now time.Duration, replicas, withRoom int) {
-	mayGiveUp := !isOutnumbered(replicas, len(s.Rivals(now, replicas)))
+	mayGiveUp := !IsOutnumbered(replicas, len(s.Rivals(now, replicas)))
 	for _, d := range s.ByName {
 		if d.Stores && withRoom < 2 && now < d.CopiedAt {
 			d.CopiedAt = now + UnreachableTimeout

@@ -16,16 +16,17 @@ import (
 
 // pendingSave holds what must be stored on disk.
 type pendingSave struct {
-	restoring      bool              // the entries that are being set are on the disk already
-	uptime         time.Duration     // how long previous processes have run, without the time before now
-	spaces         []*Space          // with changes
-	size           int               // of the changed keys in bytes, each with entries.Overhead
-	next           Unsaved           // without the Records
-	retention      *format.Retention // the one in the records; nil if that is not known
-	storingAtClose []string          // see Member.storing
-	annotation     format.Annotation
-	unreachable    []string // see Member.noteUnreachable
-	needsOrigin    bool     // it or the annotation has changed since the last call of Unsaved
+	restoring       bool              // the entries that are being set are on the disk already
+	uptime          time.Duration     // how long previous processes have run, without the time before now
+	spaces          []*Space          // with changes
+	size            int               // of the changed keys in bytes, each with entries.Overhead
+	next            Unsaved           // without the Records
+	retention       *format.Retention // the one in the records; nil if that is not known
+	storingAtClose  []string          // see Member.storing
+	replicasAtClose []string          // see Member.replicasToSave
+	annotation      format.Annotation
+	others          []string // see Member.noteOthers
+	needsOrigin     bool     // it or the annotation has changed since the last call of Unsaved
 }
 
 // Unsaved is what has changed since the last call of Member.Unsaved.
@@ -188,7 +189,7 @@ func (m *Member) AllNames() (names []string) {
 func (m *Member) retentionToSave() format.Retention {
 	storing := m.storing()
 	r := m.eviction.Save(storing)
-	r.Unreachable, r.Closed = m.rivals(), make(map[string]string)
+	r.Unreachable, r.Replicas, r.Closed = m.rivals(), m.replicasToSave(), make(map[string]string)
 	for _, name := range storing {
 		if spaces, ok := m.finalSpaces(name); ok {
 			r.Closed[name] = spaces
@@ -209,11 +210,14 @@ func (m *Member) finalSpaces(name string) (spaces string, ok bool) {
 	return "", false
 }
 
-// noteUnreachable asks for a record if the unreachable members have changed. Otherwise
-// a restart would let a member that is cut off confirm its writes.
-func (m *Member) noteUnreachable() {
-	if j, names := &m.toSave, m.rivals(); m.Persistent && !slices.Equal(names, j.unreachable) {
-		j.unreachable, j.needsOrigin = names, true
+// noteOthers asks for a record if the replicas or the unreachable members have changed.
+// Otherwise a restart would let a member that is cut off confirm its writes.
+func (m *Member) noteOthers() {
+	if !m.Persistent {
+		return
+	}
+	if j, names := &m.toSave, slices.Concat(m.rivals(), m.replicasToSave()); !slices.Equal(names, j.others) {
+		j.others, j.needsOrigin = names, true
 	}
 }
 

@@ -97,6 +97,7 @@ func (m *Member) receiveReport(e *entries.Entry) {
 func (m *Member) forgetRecalled(theirs format.Age) {
 	if own := m.absence.age(m.now); isRelated(own, theirs) && theirs.Contact-own.Contact > ageTolerance {
 		maps.DeleteFunc(m.departures.ByName, func(_ string, d *peers.Departure) bool { return d.IsRecalled() })
+		m.former.isSuperseded = true
 	}
 }
 

@@ -37,7 +37,8 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 		for _, name := range r.Retention.Unreachable {
 			m.departures.Recall(name, m.now).Unreachable = true
 		}
-		m.toSave.unreachable = r.Retention.Unreachable
+		m.restoreFormer(r.Retention)
+		m.toSave.others = slices.Concat(r.Retention.Unreachable, r.Retention.Replicas)
 	}
 	stopped := time.Duration(0) // how long no process of this member was running
 	if m.wall > r.Wall && r.Wall > 0 {

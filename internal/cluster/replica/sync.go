@@ -90,6 +90,7 @@ func (m *Member) mapsSharedWith(name string) []*Space {
 func (m *Member) Close(t Time) (own, late, all *Ticket) {
 	m.begin(t)
 	m.closing, m.toSave.storingAtClose = true, m.storing()
+	m.toSave.replicasAtClose = m.storingReplicas()
 	m.announce()
 	m.TellAll() // a voter that leaves unannounced seems cut off
 	m.concludeAll()
@@ -108,9 +109,10 @@ func (m *Member) Close(t Time) (own, late, all *Ticket) {
 // space sp, which is nil if there are none.
 func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 	for space := range t.Unconfirmed {
-		for _, name := range m.handovers.Unreached(m.spaces[space.ID].handover) {
+		local := m.spaces[space.ID]
+		for _, name := range append(m.handovers.Unreached(local.handover), m.unmetHolders(local)...) {
 			if sp == nil {
-				sp = m.spaces[space.ID]
+				sp = local
 			}
 			if !slices.Contains(holders, name) {
 				holders = append(holders, name)
