@@ -70,12 +70,15 @@ func (w Recorder) Map(c MapChanges) iter.Seq[[]byte] {
 
 // Origin returns the last record of a write. cutOff is the time since the
 // latest contact with another member. Of the digests of the maps in this write,
-// it stores only Forgotten.
+// it stores only Began and Forgotten.
 func (w Recorder) Origin(own Age, cutOff time.Duration, written []Digest, annotation Annotation) []byte {
 	value := binary.AppendUvarint(nil, uint64(own.Origin))
 	value = binary.AppendUvarint(value, uint64(cutOff/time.Millisecond))
 	value = binary.AppendUvarint(value, uint64(max(0, own.Total-own.Contact)/time.Millisecond))
 	for _, d := range written {
+		if d.Began != 0 { // older releases keep only the last number of a map
+			value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, d.Space.ID), d.Began)
+		}
 		value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, d.Space.ID), d.Forgotten)
 	}
 	e := &entries.Entry{Writer: w.Self, Value: string(annotation.appendTo(value))}

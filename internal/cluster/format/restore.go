@@ -12,7 +12,7 @@ import (
 type Restorer struct {
 	Running time.Duration // of the latest record
 	Wall    uint64        // of the latest record
-	// Maps, Names, Late and Forgotten are by the identifiers of the maps.
+	// Maps, Names, Late, Forgotten and Began are by the identifiers of the maps.
 	Maps  map[uint32]*StoredMap
 	Names map[uint32]string
 	Late  map[uint32]bool
@@ -24,6 +24,7 @@ type Restorer struct {
 	Age        Age           // of the latest record of originID
 	CutOff     time.Duration // of the same record: the time since the latest contact
 	Forgotten  map[uint32]uint64
+	Began      map[uint32]uint64
 	Annotation string     // "" if the latest write has none
 	Retention  *Retention // the latest one; nil if the records have none
 }
@@ -47,7 +48,7 @@ func (r *Restorer) Add(record []byte) error {
 	}
 	r.Running, r.Wall = running, wall
 	if r.Maps == nil {
-		r.Maps, r.Forgotten = make(map[uint32]*StoredMap), make(map[uint32]uint64)
+		r.Maps, r.Forgotten, r.Began = make(map[uint32]*StoredMap), make(map[uint32]uint64), make(map[uint32]uint64)
 	}
 	if id == originID {
 		r.addOrigin(current, in)
@@ -87,13 +88,15 @@ func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	r.Self, r.CutOff = e.Writer, value.duration()
 	r.Age.Total = contact + value.duration()
 	var annotation []uint64
-	for !value.Empty() {
+	for previous := originID; !value.Empty(); {
 		switch id, number := value.Uint32(), value.Uvarint(); {
 		case value.Failed():
 		case id == originID:
 			annotation = append(annotation, number)
+		case id == previous:
+			r.Began[id], r.Forgotten[id] = r.Forgotten[id], number
 		default:
-			r.Forgotten[id] = number
+			r.Began[id], r.Forgotten[id], previous = 0, number, id
 		}
 	}
 	r.Annotation = decodeAnnotation(r.Annotation, annotation)

@@ -2,6 +2,7 @@ package format
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ func TestRetention(t *testing.T) {
 	w := Recorder{Now: time.Hour, Running: time.Hour}
 	want := Retention{Horizon: -time.Minute, Holders: []Holder{{"a", entries.Never, false}, {"b", time.Second, true}}, Unreachable: []string{"b"}}
 	want.Closed = map[string]string{"a": "abcd\xff\xff\xff\xff", "none": "", "most": strings.Repeat("abcd", MaxListed)}
+	want.Replicas = slices.Repeat([]string{"a"}, MaxListed+1)
 	plain := w.Origin(Age{Origin: 7}, 0, nil, Annotation{})
 	extended := w.AppendRetention(plain, want)
 	var r Restorer

@@ -30,6 +30,9 @@ type Copy struct {
 	// HasGaps is true for a kept map that had no room for an entry. It requests only
 	// the keys that it has, so that it learns of their deletion.
 	HasGaps bool
+	// Began is a timestamp below which neither this copy nor its sources have had an
+	// entry, or 0.
+	Began uint64
 
 	pull     pull
 	parallel map[string]*pull // by member; unless nil, it replaces pull
@@ -41,7 +44,11 @@ func (local *Copy) LacksData() bool { return local.State != format.Complete }
 
 // Describe returns what other members learn about the copy first.
 func (local *Copy) Describe() format.Digest {
-	return format.Digest{Space: local.Ref, State: local.shownState(), Sum: local.Digest(), Forgotten: local.Forgotten()}
+	d := format.Digest{Space: local.Ref, State: local.shownState(), Sum: local.Digest(), Forgotten: local.Forgotten()}
+	if d.HasHistory() {
+		d.Began = local.Began
+	}
+	return d
 }
 
 // shownState is State for other members. They do not take a visitor's copy for

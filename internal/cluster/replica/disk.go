@@ -271,5 +271,9 @@ func (m *Member) originRecord(written []*Space) []byte {
 	case cutOff <= 2*contactInterval && len(m.roster.Sharing) > 0:
 		cutOff = 0 // the others have received the latest changes
 	}
-	return m.recorder().Origin(m.absence.age(m.now), cutOff, digestsOf(written), m.toSave.annotation)
+	var digests []format.Digest
+	for _, sp := range written {
+		digests = append(digests, format.Digest{Space: sp.Ref, Forgotten: sp.Forgotten(), Began: sp.Began})
+	}
+	return m.recorder().Origin(m.absence.age(m.now), cutOff, digests, m.toSave.annotation)
 }

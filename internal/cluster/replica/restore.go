@@ -46,8 +46,9 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 	}
 	maps.Copy(m.retired, r.Retired)
 	for _, sp := range m.opened {
-		if sp.Kind == Map {
-			sp.RestoreForgotten(max(sp.Forgotten(), m.retired[sp.Name]))
+		if forgotten := m.retired[sp.Name]; sp.Kind == Map && forgotten > 0 {
+			sp.RestoreForgotten(max(sp.Forgotten(), forgotten))
+			sp.Began = 0
 		}
 	}
 	for _, id := range ids {
@@ -87,6 +88,7 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 	}
 	sp.shared = from.Current < format.NeverShared
 	sp.RestoreForgotten(forgotten)
+	sp.Began = r.Began[id]
 	if contact := m.absence.atStart.Contact; from.Current == 0 && contact > 0 || contact-from.Current > m.TombstoneTTL {
 		sp.State = format.Outdated
 	}
