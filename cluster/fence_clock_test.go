@@ -36,7 +36,6 @@ func (c *counterCluster) wantLaterWriteWins(first, second *counter) {
 	}
 }
 
-// restartAfterPowerFailure moves the clock of the epochs ahead.
 func (c *counterCluster) restartAfterPowerFailure() {
 	a, b, third := c.roles()
 	c.kill(a, b, third)

@@ -35,7 +35,6 @@ func TestEpochsRiseAfterPowerFailure(t *testing.T) {
 	})
 }
 
-// The reserve of the stored clock is used only after a crash of all members.
 func TestEpochsStayWithTheTime(t *testing.T) {
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
@@ -60,6 +59,8 @@ func TestEpochsStayWithTheTime(t *testing.T) {
 		}
 		c.start(threeVoters, withFilesOf(x, y, z))
 		check("a restart of all")
+		c.restartAfterPowerFailure()
+		check("a crash of all")
 	})
 }
 
