@@ -35,10 +35,10 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // streams, gets the error, too. A leave without Close looks like a change of address,
 // so the last member waits a few seconds for that member: see ChangeKeys.
 //
-// The same holds after a restart from Options.Dir. The replicas of the previous
-// process count as unreachable until this one meets them, even those with a Dir
-// that closed together with it. With Options.Dir, the changes are on the disk even
-// if Sync returns ErrNotConfirmed.
+// The same holds after a restart from Options.Dir: the replicas that outlived the
+// previous process count as unreachable until this one meets them. While a seed is
+// silent, so do members with a Dir that stopped together with it. With Options.Dir,
+// the changes are on the disk even if Sync returns ErrNotConfirmed.
 //
 // A visitor confirms no changes. Without Options.Dir, its own Sync returns
 // ErrNotConfirmed if no member has the map open.
@@ -166,13 +166,24 @@ func (n *Node) checkVisitor(ticket *replica.Ticket) error {
 // checkReached returns an error if changes of a ticket are only on this node,
 // because it is cut off from the members that could confirm them.
 func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
+	seedsAreSilent := n.areSeedsSilent()
 	n.mu.RLock()
-	space, holders := n.store.Unreached(ticket)
+	space, holders := n.store.Unreached(ticket, seedsAreSilent)
 	n.mu.RUnlock()
 	if space == nil || n.haveAllExited(ctx, holders) {
 		return nil
 	}
 	return fmt.Errorf("%w of %q: the members that could are %s", ErrNotConfirmed, space.Name, n.adviseOnUnreachable(holders))
+}
+
+// areSeedsSilent reports whether the node has started without an answer of some seeds,
+// or of their source, and still lacks it.
+func (n *Node) areSeedsSilent() bool {
+	if n.started.Err() == nil {
+		return false
+	}
+	unheard := n.joiner().Unheard()
+	return len(unheard.Seeds) > 0 || unheard.Source != nil
 }
 
 // adviseOnUnreachable returns the end of an error that lasts while some members are

@@ -24,7 +24,7 @@ type Retention struct {
 	// Closed has Announcement.Spaces of those Holders that were closing, by name. Such
 	// a member takes no further maps.
 	Closed map[string]string
-	// Replicas are the members that may run, or restart, after the end of this process.
+	// Replicas are the members that may still run after the end of this process.
 	// It is nil if the records do not say.
 	Replicas []string
 }

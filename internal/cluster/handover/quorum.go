@@ -101,7 +101,8 @@ func (t *Tracker) needsHandover(g *goal) bool {
 	case g.space.IsLate() && t.Roster.Replicas() > 0:
 		return true
 	}
-	return t.Roster.AnyMayHave(g.space.local.ID) || len(t.Unreached(g.space)) > 0
+	id := g.space.local.ID
+	return t.Roster.AnyMayHave(id) || len(t.Unreached(g.space)) > 0 || t.HasUnmetHolders != nil && t.HasUnmetHolders(id)
 }
 
 // needsVoters returns false if so many voters have said that they close, or do not

@@ -21,6 +21,10 @@ type Options struct {
 	Roster     *peers.Roster
 	Departures *peers.Departures
 	Rand       *rand.Rand
+
+	// HasUnmetHolders reports whether members that only a previous process has known
+	// may have the space with an identifier. It may be nil.
+	HasUnmetHolders func(id uint32) bool
 }
 
 // Tracker knows which changes are confirmed, and runs the pushes and attempts

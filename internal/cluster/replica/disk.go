@@ -16,17 +16,16 @@ import (
 
 // pendingSave holds what must be stored on disk.
 type pendingSave struct {
-	restoring       bool              // the entries that are being set are on the disk already
-	uptime          time.Duration     // how long previous processes have run, without the time before now
-	spaces          []*Space          // with changes
-	size            int               // of the changed keys in bytes, each with entries.Overhead
-	next            Unsaved           // without the Records
-	retention       *format.Retention // the one in the records; nil if that is not known
-	storingAtClose  []string          // see Member.storing
-	replicasAtClose []string          // see Member.replicasToSave
-	annotation      format.Annotation
-	others          []string // see Member.noteOthers
-	needsOrigin     bool     // it or the annotation has changed since the last call of Unsaved
+	restoring      bool              // the entries that are being set are on the disk already
+	uptime         time.Duration     // how long previous processes have run, without the time before now
+	spaces         []*Space          // with changes
+	size           int               // of the changed keys in bytes, each with entries.Overhead
+	next           Unsaved           // without the Records
+	retention      *format.Retention // the one in the records; nil if that is not known
+	storingAtClose []string          // see Member.storing
+	annotation     format.Annotation
+	others         []string // see Member.noteOthers
+	needsOrigin    bool     // it or the annotation has changed since the last call of Unsaved
 }
 
 // Unsaved is what has changed since the last call of Member.Unsaved.

@@ -7,6 +7,10 @@ package replica
 // The former replicas count like members that have become unreachable at the start.
 // Unlike departures, they affect only Sync: after a stop of all members, those
 // without a data directory may never return under their names, and must delay no load.
+//
+// Members with a data directory that have stopped together with the previous process
+// may have restarted first. They count only while seeds are silent, so that any member
+// can run alone after a stop of the whole cluster.
 
 import (
 	"maps"
@@ -27,13 +31,15 @@ type formerReplicas struct {
 // restoreFormer reads the former replicas from the records.
 func (m *Member) restoreFormer(r *format.Retention) {
 	m.former.names = make(map[string]struct{})
-	for _, name := range slices.Concat(r.Replicas, r.Unreachable) {
-		m.former.names[name] = struct{}{}
-	}
-	for _, h := range r.Holders {
-		if r.Replicas == nil && !h.IsAbsent { // older records name only members with a data directory
+	for _, h := range r.Holders { // older records name only members with a data directory
+		if _, hasClosed := r.Closed[h.Name]; r.Replicas != nil || hasClosed || h.IsAbsent {
+			delete(m.former.names, h.Name) // an absent one has two items
+		} else {
 			m.former.names[h.Name] = struct{}{}
 		}
+	}
+	for _, name := range slices.Concat(r.Replicas, r.Unreachable) {
+		m.former.names[name] = struct{}{}
 	}
 }
 
@@ -53,14 +59,17 @@ func (m *Member) unmet() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.former.names)), func(name string) bool { return !m.mayRunUnmet(name) })
 }
 
-// unmetHolders returns those of unmet that could have confirmed a change of a space.
-// Their spaces are not known. Beside another replica, this member takes a space that it
-// has never shared for its own.
-func (m *Member) unmetHolders(sp *Space) []string {
+// unmetHolders returns the members of the previous process that could have confirmed a
+// change of a space. Beside another replica, this member takes a space that it has never
+// shared for its own.
+func (m *Member) unmetHolders(sp *Space, seedsAreSilent bool) []string {
 	if !sp.shared && m.roster.Replicas() > 0 {
 		return nil
 	}
-	return m.unmet()
+	mayHaveRestarted := func(d *peers.Departure) bool {
+		return seedsAreSilent && d.IsRecalled() && d.MayReturn() && !d.IsOverdue && (d.Lists(sp.ID) || sp.IsLate())
+	}
+	return append(m.unmet(), m.departures.Names(mayHaveRestarted)...)
 }
 
 // giveUpFormer forgets the former replicas that no longer count, by the rule for
@@ -72,28 +81,22 @@ func (m *Member) giveUpFormer() {
 	}
 }
 
-// replicasToSave returns the former replicas of the next process. It is not nil. A member
-// that closes together with this one counts if it has a data directory, because it may
-// restart first.
+// SetDraining records whether a member drains, as its profile says.
+func (m *Member) SetDraining(name string, draining bool) {
+	if p := m.roster.Alive[name]; p != nil {
+		p.Draining = draining
+	}
+}
+
+// replicasToSave returns the former replicas of the next process. It is not nil.
 func (m *Member) replicasToSave() []string {
-	names := append([]string{}, m.toSave.replicasAtClose...)
-	names = append(names, m.unmet()...)
+	names := append([]string{}, m.unmet()...)
 	names = append(names, m.departures.Names((*peers.Departure).MayRun)...)
 	for _, p := range m.roster.Sharing {
-		if p.IsReplica() {
+		if p.IsReplica() && !(p.Draining && p.Stores) { // that one stops together with this member
 			names = append(names, p.Name)
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// storingReplicas returns the living members that have a data directory, and are no visitors.
-func (m *Member) storingReplicas() (names []string) {
-	for _, p := range m.roster.Sharing {
-		if p.Stores && !p.Visitor {
-			names = append(names, p.Name)
-		}
-	}
-	return names
 }

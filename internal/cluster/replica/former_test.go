@@ -16,7 +16,7 @@ func (g *group) wantUnreached(want ...string) {
 	ticket := m.Confirm(g.time(0))
 	defer m.Release(ticket)
 	g.run(3 * time.Second)
-	if _, got := m.Unreached(ticket); !slices.Equal(got, want) {
+	if _, got := m.Unreached(ticket, slices.Max(g.side) > 0); !slices.Equal(got, want) {
 		g.t.Errorf("after %v, the unreached members are %q, want %q", g.now, got, want)
 	}
 }

@@ -90,7 +90,6 @@ func (m *Member) mapsSharedWith(name string) []*Space {
 func (m *Member) Close(t Time) (own, late, all *Ticket) {
 	m.begin(t)
 	m.closing, m.toSave.storingAtClose = true, m.storing()
-	m.toSave.replicasAtClose = m.storingReplicas()
 	m.announce()
 	m.TellAll() // a voter that leaves unannounced seems cut off
 	m.concludeAll()
@@ -106,11 +105,12 @@ func (m *Member) Close(t Time) (own, late, all *Ticket) {
 
 // Unreached returns the members that could have confirmed the remaining changes
 // of a ticket, and are unreachable. The first one could have confirmed those in the
-// space sp, which is nil if there are none.
-func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
+// space sp, which is nil if there are none. seedsAreSilent says that this member has
+// started without an answer of its seeds: see former.go.
+func (m *Member) Unreached(t *Ticket, seedsAreSilent bool) (sp *Space, holders []string) {
 	for space := range t.Unconfirmed {
 		local := m.spaces[space.ID]
-		for _, name := range append(m.handovers.Unreached(local.handover), m.unmetHolders(local)...) {
+		for _, name := range append(m.handovers.Unreached(local.handover), m.unmetHolders(local, seedsAreSilent)...) {
 			if sp == nil {
 				sp = local
 			}

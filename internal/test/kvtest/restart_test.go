@@ -64,6 +64,12 @@ func TestFirstCallAfterCrashOfAllVoters(t *testing.T) {
 }
 
 func TestSyncAfterRestartWhileCutOff(t *testing.T) {
+	for name, together := range map[string]bool{"the other keeps running": false, "both close": true} {
+		t.Run(name, func(t *testing.T) { restartCutOff(t, together) })
+	}
+}
+
+func restartCutOff(t *testing.T, together bool) {
 	run(t, func(t *testing.T, f *fleet) {
 		open := func(name string) (*cluster.Node, *cluster.Map[int]) {
 			node := f.node(name, f.seeded(onDisk))
@@ -72,6 +78,9 @@ func TestSyncAfterRestartWhileCutOff(t *testing.T) {
 		a, _ := open("a")
 		b, _ := open("b")
 		f.start(a, b)
+		if together {
+			go b.Close()
+		}
 		want(t, a.Close(), nil)
 		f.Partition([]string{"a"})
 		a, m := open("a")
@@ -81,6 +90,7 @@ func TestSyncAfterRestartWhileCutOff(t *testing.T) {
 		if want(t, err, cluster.ErrNotConfirmed); err != nil && !strings.Contains(err.Error(), `"b"`) {
 			t.Errorf("the error does not name the member: %v", err)
 		}
+		want(t, a.Sync(t.Context()), cluster.ErrNotConfirmed) // without a further change
 		want(t, a.Memberlist().ForceRemove("b"), nil)
 		want(t, a.Sync(t.Context()), nil)
 	})
