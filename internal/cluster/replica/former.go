@@ -5,7 +5,7 @@ package replica
 // the records can tell that others may have newer values.
 //
 // The former replicas count like members that have become unreachable at the start.
-// Unlike departures, they affect only Sync: after a stop of all members, those
+// Unlike departures, they affect only Sync and Update: after a stop of all members, those
 // without a data directory may never return under their names, and must delay no load.
 //
 // Members with a data directory that have stopped together with the previous process
@@ -70,6 +70,20 @@ func (m *Member) unmetHolders(sp *Space, seedsAreSilent bool) []string {
 		return seedsAreSilent && d.IsRecalled() && d.MayReturn() && !d.IsOverdue && (d.Lists(sp.ID) || sp.IsLate())
 	}
 	return append(m.unmet(), m.departures.Names(mayHaveRestarted)...)
+}
+
+// UnmetMajority returns the former replicas that may run elsewhere, if they outnumber the
+// living ones and no other living member has a map that was shared. They may then have
+// confirmed newer values to each other.
+func (m *Member) UnmetMajority(sp *Space) []string {
+	living := 1 + m.roster.Replicas()
+	if len(m.former.names) <= living || !sp.shared || m.anyMayHave(sp) {
+		return nil
+	}
+	if unmet := m.unmet(); len(unmet) > living {
+		return unmet
+	}
+	return nil
 }
 
 // giveUpFormer forgets the former replicas that no longer count, by the rule for

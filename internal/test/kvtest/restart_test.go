@@ -95,3 +95,30 @@ func restartCutOff(t *testing.T, together bool) {
 		want(t, a.Sync(t.Context()), nil)
 	})
 }
+
+func TestUpdateAfterRestartWhileCutOffFromMajority(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		open := func(name string) (*cluster.Node, *cluster.Map[int]) {
+			node := f.node(name, f.seeded(onDisk))
+			return node, cluster.OpenMap[int](node, "m")
+		}
+		plusOne := func(n int, _ bool) (int, error) { return n + 1, nil }
+		a, _ := open("a")
+		b, current := open("b")
+		c, _ := open("c")
+		f.start(a, b, c)
+		want(t, a.Close(), nil)
+		want(t, current.Put("k", 500), nil)
+		f.Partition([]string{"a"})
+		a, m := open("a")
+		f.start(a)
+		want(t, m.Update("k", plusOne), cluster.ErrNotLoaded)
+		want(t, m.Put("other", 1), nil)
+		f.Heal()
+		time.Sleep(time.Minute)
+		want(t, m.Update("k", plusOne), nil)
+		if n, _ := m.Get("k"); n != 501 {
+			t.Errorf("the count is %d, want 501", n)
+		}
+	})
+}
