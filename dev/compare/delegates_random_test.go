@@ -24,7 +24,7 @@ func TestRandomDelegates(t *testing.T) {
 		cells = 200
 	}
 	longtest.ForEachSeed(t, cells, func(t *testing.T, seed uint64) {
-		r := play(t, w.RandomCell(seed), seed)
+		r := play(t, w.RandomCell(seed), seed, true)
 		judge(t, r, func(rule string) bool {
 			allowance, ok := r.allowanceFor(rule)
 			if !ok || !longtest.Exploring() && !r.hasException(rule) {

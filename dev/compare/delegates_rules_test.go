@@ -2,27 +2,41 @@ package compare
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/dev/compare/harness"
 	w "github.com/memberlist/memberlist/dev/compare/workload"
 )
 
-// rules are the rules of TestDelegates. The first ones define "clearly worse
-// than the reference", with margins that chance does not exceed. The others are
-// promises of this library, with the exceptions of docs/guarantees.md.
-var rules = []struct {
+// A rule is a rule of TestDelegates.
+type rule struct {
 	name      string
 	broken    func(result) bool
 	complaint string
-}{
+}
+
+// rules returns the rules that a result has the figures for.
+func (r result) rules() []rule {
+	if r.hasReference {
+		return slices.Concat(comparisons, promises)
+	}
+	return promises
+}
+
+// comparisons define "clearly worse than the reference", with margins that chance
+// does not exceed.
+var comparisons = []rule{
 	{"deliveries", result.deliversLess, "clearly fewer writes arrive than with the reference"},
 	{"latency", result.deliversLater, "writes arrive clearly later than with the reference"},
 	{"idle-traffic", result.idlesLouder, "an idle cluster has over twice the traffic of the reference"},
 	{"status", result.hearsFewer, "fewer members get the status of each other than with the reference"},
 	{"state-calls", result.asksMore, "LocalState is called more often than with the reference, plus one exchange for each start or stall"},
 	{"leave-time", result.leavesSlower, "Leave takes clearly longer than with the reference"},
+}
 
+// promises are those of this library, with the exceptions of docs/guarantees.md.
+var promises = []rule{
 	{"reach", result.missesMember, "a broadcast has missed a member"},
 	{"backlog", result.fallsBehind, "gossip does not keep up with the writes"},
 	{"damage", result.sendsDamaged, "a message was sent after Finished had changed it"},
