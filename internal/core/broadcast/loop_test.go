@@ -55,7 +55,7 @@ func TestWhichEventsCauseASend(t *testing.T) {
 		"no queue":             {app: script(), received: true},
 		"an endless source":    {app: always("state"), wantsCarriers: true},
 		"after PollBroadcasts": {app: queueOf(4).get, notifies: true},
-		"only package cluster": {app: script(), onlyShared: true},
+		"only package cluster": {app: script(), onlyShared: true, received: true}, // or each relay would wait for WakeShared
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newTestLoop(t, 5, c.app, func(o *Options) { o.OnlyShared = c.onlyShared })

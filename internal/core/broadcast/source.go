@@ -21,8 +21,7 @@ type kind int
 
 const (
 	// queued means that each message has come from a TransmitLimitedQueue, which
-	// has announced it. Such an application needs no polls. Neither does a Delegate
-	// that never has a message.
+	// has announced it. Such an application needs no polls.
 	queued kind = iota
 	// runsDry is a source that the node cannot see into, such as a queue of the
 	// application's own. It is polled. A received message causes a send too,
@@ -52,7 +51,7 @@ type appSource struct {
 
 func (a *appSource) kind() kind {
 	switch {
-	case a.OnlyShared || a.hasQueue && !a.unannounced:
+	case a.hasQueue && !a.unannounced:
 		return queued
 	case a.dryness.isEndless():
 		return endless
