@@ -177,19 +177,13 @@ func TestMapIsNotLoadedAfterFullStop(t *testing.T) {
 			s.kill(name)
 		}
 		s.start(first)
-		count := func(tenant string) { // the killed members may run, so nothing is confirmed
-			s.must(s.open(first, tenant).Update("n", plusOne))
-			if err := s.sync(first); !errors.Is(err, cluster.ErrNotConfirmed) {
-				t.Errorf("Sync returns %v, want ErrNotConfirmed", err)
-			}
-		}
-		count("own")
+		s.count(first, "own")
 		s.wantCount(first, "empty", 0)
 		if err := s.open(first, "tenant").Update("n", plusOne); !errors.Is(err, cluster.ErrNotLoaded) {
 			t.Errorf("Update returns %v, want ErrNotLoaded", err)
 		}
 		s.must(s.nodes[first].Memberlist().ForceRemove(holders[1]))
-		count("new") // one member cannot have the only copy of a synced write
+		s.count(first, "new") // one member cannot have the only copy of a synced write
 		s.start(holders[0])
 		s.wantCount(first, "tenant", 1)
 	})

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"net/netip"
 
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
@@ -26,8 +27,11 @@ type dirRecord struct {
 	BeganBlank bool `json:"beganBlank,omitempty"`
 
 	// HasMet says whether a process with the directory has had another member, except a
-	// visitor. Directories of 0.18.0 do not say: see restoreRecord.
+	// visitor. It is nil until a Start has succeeded, and in directories of 0.18.0.
 	HasMet *bool `json:"hasMet,omitempty"`
+
+	// Addrs has the addresses of the other members, by name: see former.go.
+	Addrs map[string]netip.AddrPort `json:"addrs,omitempty"`
 }
 
 // restoreRecord reads the record of the previous process. n.mu is held.
@@ -38,8 +42,7 @@ func (n *Node) restoreRecord(r *replica.Restorer) {
 	}
 	record.BeganBlank = record.BeganBlank || record.Unstarted
 	record.ID = cmp.Or(record.ID, n.store.Process)
-	record.HasMet = cmp.Or(record.HasMet, new(hasSharedMap(r)))
-	n.disk.hasMet = *record.HasMet
+	n.disk.hasMet = *cmp.Or(record.HasMet, new(hasSharedMap(r)))
 	n.serving.successions.restore(record)
 	n.disk.hasStarted, n.store.HasRun = !record.Unstarted, !record.Unstarted
 	n.store.SetAnnotation(record.encode())
@@ -53,16 +56,6 @@ func hasSharedMap(r *replica.Restorer) bool {
 		}
 	}
 	return false
-}
-
-// recordMeeting waits until the node has another member, and notes that in the record.
-func (n *Node) recordMeeting() {
-	for v := range n.views(n.closing) {
-		if len(n.serving.seeds.addressesOf(v)) > 0 {
-			n.updateRecord(func(r *dirRecord) { r.HasMet = new(true) })
-			return
-		}
-	}
 }
 
 // updateRecord changes the record, which is then stored like a change of a map.

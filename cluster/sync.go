@@ -36,9 +36,10 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // so the last member waits a few seconds for that member: see ChangeKeys.
 //
 // The same holds after a restart from Options.Dir: the replicas that outlived the
-// previous process count as unreachable until this one meets them. While a seed is
-// silent, so do members with a Dir that stopped together with it. With Options.Dir,
-// the changes are on the disk even if Sync returns ErrNotConfirmed.
+// previous process count as unreachable until this one meets them, or finds that no
+// process runs at their addresses. While a seed is silent, so do members with a Dir that
+// stopped together with it. With Options.Dir, the changes are on the disk even if Sync
+// returns ErrNotConfirmed.
 //
 // A visitor confirms no changes. Without Options.Dir, its own Sync returns
 // ErrNotConfirmed if no member has the map open.
@@ -166,14 +167,22 @@ func (n *Node) checkVisitor(ticket *replica.Ticket) error {
 // checkReached returns an error if changes of a ticket are only on this node,
 // because it is cut off from the members that could confirm them.
 func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
-	seedsAreSilent := n.areSeedsSilent()
-	n.mu.RLock()
-	space, holders := n.store.Unreached(ticket, seedsAreSilent)
-	n.mu.RUnlock()
+	space, holders := n.unreached(ticket)
+	if space != nil && n.dropStoppedReplicas(ctx) {
+		space, holders = n.unreached(ticket)
+	}
 	if space == nil || n.haveAllExited(ctx, holders) {
 		return nil
 	}
 	return fmt.Errorf("%w of %q: the members that could are %s", ErrNotConfirmed, space.Name, n.adviseOnUnreachable(holders))
+}
+
+// unreached calls replica.Member.Unreached.
+func (n *Node) unreached(ticket *replica.Ticket) (*replica.Space, []string) {
+	seedsAreSilent := n.areSeedsSilent()
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.store.Unreached(ticket, seedsAreSilent)
 }
 
 // areSeedsSilent reports whether the node has started without an answer of some seeds,

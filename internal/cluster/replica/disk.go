@@ -188,7 +188,7 @@ func (m *Member) AllNames() (names []string) {
 func (m *Member) retentionToSave() format.Retention {
 	storing := m.storing()
 	r := m.eviction.Save(storing)
-	r.Unreachable, r.Replicas, r.Closed = m.rivals(), m.replicasToSave(), make(map[string]string)
+	r.Unreachable, r.Replicas, r.Closed = m.rivals(), m.ReplicasToSave(), make(map[string]string)
 	for _, name := range storing {
 		if spaces, ok := m.finalSpaces(name); ok {
 			r.Closed[name] = spaces
@@ -215,7 +215,7 @@ func (m *Member) noteOthers() {
 	if !m.Persistent {
 		return
 	}
-	if j, names := &m.toSave, slices.Concat(m.rivals(), m.replicasToSave()); !slices.Equal(names, j.others) {
+	if j, names := &m.toSave, slices.Concat(m.rivals(), m.ReplicasToSave()); !slices.Equal(names, j.others) {
 		j.others, j.needsOrigin = names, true
 	}
 }

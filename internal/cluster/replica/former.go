@@ -10,7 +10,8 @@ package replica
 //
 // Members with a data directory that have stopped together with the previous process
 // may have restarted first. They count only while seeds are silent, so that any member
-// can run alone after a stop of the whole cluster.
+// can run alone after a stop of the whole cluster. So do members without a data directory
+// once this process has met another replica: a deploy may have replaced them all.
 
 import (
 	"maps"
@@ -22,7 +23,9 @@ import (
 
 // formerReplicas are the replicas of the previous process that this one has not met.
 type formerReplicas struct {
-	names map[string]struct{}
+	names map[string]bool // whether each has a data directory
+	// hasCompany is true once this process has met another replica.
+	hasCompany bool
 	// isSuperseded is true if the cluster has kept running, so that its directory
 	// knows all members that may still run.
 	isSuperseded bool
@@ -30,16 +33,16 @@ type formerReplicas struct {
 
 // restoreFormer reads the former replicas from the records.
 func (m *Member) restoreFormer(r *format.Retention) {
-	m.former.names = make(map[string]struct{})
+	m.former.names = make(map[string]bool)
 	for _, h := range r.Holders { // older records name only members with a data directory
 		if _, hasClosed := r.Closed[h.Name]; r.Replicas != nil || hasClosed || h.IsAbsent {
 			delete(m.former.names, h.Name) // an absent one has two items
 		} else {
-			m.former.names[h.Name] = struct{}{}
+			m.former.names[h.Name] = true
 		}
 	}
 	for _, name := range slices.Concat(r.Replicas, r.Unreachable) {
-		m.former.names[name] = struct{}{}
+		m.former.names[name] = slices.ContainsFunc(r.Holders, func(h format.Holder) bool { return h.Name == name })
 	}
 }
 
@@ -55,8 +58,27 @@ func (m *Member) mayRunUnmet(name string) bool {
 }
 
 // unmet returns the sorted names of the former replicas that may run elsewhere.
-func (m *Member) unmet() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.former.names)), func(name string) bool { return !m.mayRunUnmet(name) })
+func (m *Member) unmet(seedsAreSilent bool) []string {
+	mayBeReplaced := m.former.hasCompany && !seedsAreSilent
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.former.names)), func(name string) bool {
+		return !m.mayRunUnmet(name) || mayBeReplaced && !m.former.names[name]
+	})
+}
+
+// meetFormer is called when a member has announced itself.
+func (m *Member) meetFormer(name string) {
+	delete(m.former.names, name)
+	m.former.hasCompany = m.former.hasCompany || m.roster.Replicas() > 0
+}
+
+// FormerReplicas returns the former replicas that may run elsewhere.
+func (m *Member) FormerReplicas() []string { return m.unmet(true) }
+
+// FormerStopped records that no process runs where these former replicas did.
+func (m *Member) FormerStopped(names []string) {
+	for _, name := range names {
+		delete(m.former.names, name)
+	}
 }
 
 // unmetHolders returns the members of the previous process that could have confirmed a
@@ -69,7 +91,7 @@ func (m *Member) unmetHolders(sp *Space, seedsAreSilent bool) []string {
 	mayHaveRestarted := func(d *peers.Departure) bool {
 		return seedsAreSilent && d.IsRecalled() && d.MayReturn() && !d.IsOverdue && (d.Lists(sp.ID) || sp.IsLate())
 	}
-	return append(m.unmet(), m.departures.Names(mayHaveRestarted)...)
+	return append(m.unmet(seedsAreSilent), m.departures.Names(mayHaveRestarted)...)
 }
 
 // UnmetMajority returns the former replicas that may run elsewhere, if they outnumber the
@@ -80,7 +102,7 @@ func (m *Member) UnmetMajority(sp *Space) []string {
 	if len(m.former.names) <= living || !sp.shared || m.anyMayHave(sp) {
 		return nil
 	}
-	if unmet := m.unmet(); len(unmet) > living {
+	if unmet := m.unmet(true); len(unmet) > living {
 		return unmet
 	}
 	return nil
@@ -89,7 +111,7 @@ func (m *Member) UnmetMajority(sp *Space) []string {
 // giveUpFormer forgets the former replicas that no longer count, by the rule for
 // departures.
 func (m *Member) giveUpFormer() {
-	maps.DeleteFunc(m.former.names, func(name string, _ struct{}) bool { return !m.isPresent(name) && !m.mayRunUnmet(name) })
+	maps.DeleteFunc(m.former.names, func(name string, _ bool) bool { return !m.isPresent(name) && !m.mayRunUnmet(name) })
 	if m.now-m.startedAt >= peers.UnreachableTimeout && !peers.IsOutnumbered(1+m.roster.Replicas(), len(m.former.names)) {
 		clear(m.former.names)
 	}
@@ -102,9 +124,9 @@ func (m *Member) SetDraining(name string, draining bool) {
 	}
 }
 
-// replicasToSave returns the former replicas of the next process. It is not nil.
-func (m *Member) replicasToSave() []string {
-	names := append([]string{}, m.unmet()...)
+// ReplicasToSave returns the former replicas of the next process. It is not nil.
+func (m *Member) ReplicasToSave() []string {
+	names := append([]string{}, m.unmet(false)...)
 	names = append(names, m.departures.Names((*peers.Departure).MayRun)...)
 	for _, p := range m.roster.Sharing {
 		if p.IsReplica() && !(p.Draining && p.Stores) { // that one stops together with this member

@@ -115,3 +115,22 @@ func TestUnsharedMapIsConfirmedWhileHostIsDown(t *testing.T) {
 	g.settle(0)
 	g.wantUnreached()
 }
+
+func TestReplacedMembersWithoutDirectoryDoNotCount(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.options.Persistent = false
+	g.start(1, nil)
+	g.start(2, nil)
+	stored := g.stop(0)
+	g.stop(1)
+	g.stop(2)
+	g.options.Persistent = true
+	g.start(0, stored)
+	g.wantUnreached("m1", "m2")
+	g.start(1, nil)
+	g.run(time.Second)
+	g.members[1].Close(g.time(1))
+	g.run(time.Second)
+	g.stop(1)
+	g.wantUnreached()
+}

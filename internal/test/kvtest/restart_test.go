@@ -71,19 +71,15 @@ func TestSyncAfterRestartWhileCutOff(t *testing.T) {
 
 func restartCutOff(t *testing.T, together bool) {
 	run(t, func(t *testing.T, f *fleet) {
-		open := func(name string) (*cluster.Node, *cluster.Map[int]) {
-			node := f.node(name, f.seeded(onDisk))
-			return node, cluster.OpenMap[int](node, "m")
-		}
-		a, _ := open("a")
-		b, _ := open("b")
+		a, _ := f.openStored("a")
+		b, _ := f.openStored("b")
 		f.start(a, b)
 		if together {
 			go b.Close()
 		}
 		want(t, a.Close(), nil)
 		f.Partition([]string{"a"})
-		a, m := open("a")
+		a, m := f.openStored("a")
 		f.start(a)
 		want(t, m.Put("k", 1), nil)
 		err := a.Sync(t.Context())
@@ -98,19 +94,15 @@ func restartCutOff(t *testing.T, together bool) {
 
 func TestUpdateAfterRestartWhileCutOffFromMajority(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
-		open := func(name string) (*cluster.Node, *cluster.Map[int]) {
-			node := f.node(name, f.seeded(onDisk))
-			return node, cluster.OpenMap[int](node, "m")
-		}
 		plusOne := func(n int, _ bool) (int, error) { return n + 1, nil }
-		a, _ := open("a")
-		b, current := open("b")
-		c, _ := open("c")
+		a, _ := f.openStored("a")
+		b, current := f.openStored("b")
+		c, _ := f.openStored("c")
 		f.start(a, b, c)
 		want(t, a.Close(), nil)
 		want(t, current.Put("k", 500), nil)
 		f.Partition([]string{"a"})
-		a, m := open("a")
+		a, m := f.openStored("a")
 		f.start(a)
 		want(t, m.Update("k", plusOne), cluster.ErrNotLoaded)
 		want(t, m.Put("other", 1), nil)
@@ -120,5 +112,27 @@ func TestUpdateAfterRestartWhileCutOffFromMajority(t *testing.T) {
 		if n, _ := m.Get("k"); n != 501 {
 			t.Errorf("the count is %d, want 501", n)
 		}
+	})
+}
+
+// openStored returns a node with a data directory and a map.
+func (f *fleet) openStored(name string) (*cluster.Node, *cluster.Map[int]) {
+	node := f.node(name, f.seeded(onDisk))
+	return node, cluster.OpenMap[int](node, "m")
+}
+
+func TestFirstMemberConfirmsAfterAllHaveStopped(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		a, _ := f.openStored("a")
+		b, _ := f.openStored("b")
+		f.start(a, b)
+		time.Sleep(time.Second)
+		want(t, a.Close(), nil)
+		want(t, b.Close(), nil)
+		a, m := f.openStored("a")
+		f.start(a)
+		want(t, m.Put("k", 1), nil)
+		want(t, a.Sync(t.Context()), nil)
+		want(t, a.Close(), nil)
 	})
 }

@@ -110,7 +110,6 @@ func TestNobodyWaitsForMemberWithoutDir(t *testing.T) {
 		w.stopInTurn("a", "b")
 		w.giveUpWrites()
 		w.start(plain, "a")
-		w.start(program{noDir: true}, "c") // a alone cannot tell that b has stopped
 		w.wantServes("a")
 	})
 }
@@ -153,8 +152,6 @@ func TestBackupOfRunningMemberRunsAlone(t *testing.T) {
 		w.stopInTurn(abc...)
 		w.confirmed = confirmed
 		w.start(plain, "x")
-		w.wantRunsUnconfirmed("x")
-		w.start(plain, "y")
 		w.wantServes("x")
 	})
 }

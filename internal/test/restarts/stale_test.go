@@ -163,9 +163,6 @@ func TestLateMapsFollowEndOfWait(t *testing.T) {
 		if err := w.stop("c"); err != nil {
 			w.t.Fatal(err)
 		}
-		if err := w.get("a").Memberlist().ForceRemove("b"); err != nil { // Sync would take b for unreachable
-			w.t.Fatal(err)
-		}
 		w.wantServes("a")
 	})
 }

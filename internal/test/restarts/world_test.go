@@ -348,16 +348,6 @@ func (w *world) wantServesWithin(limit time.Duration, name string) {
 	}
 }
 
-// wantRunsUnconfirmed checks that the shards soon run on a member that is alone, and that
-// Sync fails because its former replicas may run.
-func (w *world) wantRunsUnconfirmed(name string) {
-	w.t.Helper()
-	time.Sleep(coldStart)
-	if err := w.get(name).call(w.nextNumber()); err == nil || !strings.Contains(err.Error(), cluster.ErrNotConfirmed.Error()) {
-		w.t.Fatalf("a call on %s returns %v, want ErrNotConfirmed", name, err)
-	}
-}
-
 func (w *world) checkWrites(m *member) error {
 	if m.noMap {
 		return nil
