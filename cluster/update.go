@@ -6,9 +6,11 @@ package cluster
 // from an older or a newer program, so the members are asked whether they read it.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"strings"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/codec"
 	"github.com/memberlist/memberlist/internal/cluster/kv"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // readsQuery asks whether a member's type tells two values apart. The request has both
@@ -31,8 +34,9 @@ func (n *Node) keepUnknown(ctx context.Context, name string, typ reflect.Type, s
 			return merged, nil
 		}
 		if err := n.checkRemoved(ctx, name, stored, doubt.Without); err != nil {
-			return "", fmt.Errorf("%w as %v: %v; %w. Declare the field in the type, or drop it with Put", ErrUndecodable, typ, doubt, err)
+			return "", fmt.Errorf("%w as %v: %v; %w. Declare the field in the type, or erase it with Put", ErrUndecodable, typ, doubt, err)
 		}
+		n.log.Warn("removed field", "Update drops a field that no member reads", slog.String("map", name), logging.Error(doubt))
 		stored = doubt.Without
 	}
 }
@@ -43,9 +47,7 @@ func (n *Node) checkRemoved(ctx context.Context, name, with, without string) err
 	if without == "" {
 		return errors.New("the type decodes the value differently without it")
 	}
-	if err := n.checkAllPresent(); err != nil {
-		return err
-	}
+	absence := n.checkAllPresent() // a member that reads the field is the better reason
 	for r := range readsQuery.CallAll(ctx, n, with+"\x00"+without+"\x00"+name) {
 		switch {
 		case r.Err != nil:
@@ -54,7 +56,7 @@ func (n *Node) checkRemoved(ctx context.Context, name, with, without string) err
 			return fmt.Errorf("member %q reads it", r.From)
 		}
 	}
-	return n.checkAllPresent() // one may have left before it was asked
+	return cmp.Or(absence, n.checkAllPresent()) // one may have left before it was asked
 }
 
 // checkAllPresent returns an error if a member is expected back, or may be restarting.
