@@ -279,8 +279,10 @@ func TestDiscoverLoadsOneCopy(t *testing.T) {
 
 func TestNodeWithPartOfStateIsNotFirst(t *testing.T) {
 	for name, join := range map[string]func(*joinScene){
-		"Join":     func(s *joinScene) { s.node.Join(s.addrs) },
-		"discover": func(s *joinScene) { go discover.Run(s.t.Context(), s.node, discover.Static(s.addrs...)) },
+		"Join": func(s *joinScene) { s.node.Join(s.addrs) },
+		"discover": func(s *joinScene) { // only a seed starts a cluster while the other seeds are stopped
+			go discover.Run(s.t.Context(), s.node, discover.Static(s.addrs[0], s.node.LocalNode().Address()))
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			playJoin(t, 1, 16*largeState, nil, func(s *joinScene) {

@@ -18,6 +18,7 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/core/inspect"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // The members look only at the seeds, so they never find such a node.
@@ -47,6 +48,7 @@ func TestFirstDeployMayBeginWithNonSeed(t *testing.T) {
 
 // Seeds that are gone for good look like seeds that return late.
 func TestSearchForLostSeedsSlowsDown(t *testing.T) {
+	longtest.Require(t)
 	empty := func(context.Context) ([]string, error) { return nil, nil }
 	for name, later := range map[string]discover.Source{"stopped": nil, "unlisted": empty, "unknown": failingSource} {
 		t.Run(name, func(t *testing.T) {

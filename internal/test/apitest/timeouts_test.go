@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -189,6 +190,7 @@ func TestSlowLocalStateIsAPushPullTimeout(t *testing.T) {
 
 // The problem would send the user to the state's size, which is fine here.
 func TestOtherFailuresAreNoPushPullTimeouts(t *testing.T) {
+	longtest.Require(t)
 	type pair struct {
 		*virtualCluster
 		a         *bulky

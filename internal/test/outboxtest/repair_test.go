@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // onlyRepairs is a PushPullInterval without periodic push/pulls. One of 0 would also
@@ -67,6 +68,7 @@ func TestSuspicionsCauseNoFurtherRepairs(t *testing.T) {
 
 // Only the merges are slow, not the network. Some outages also end in a reconnect.
 func TestSlowMergesLimitRepairs(t *testing.T) {
+	longtest.Require(t)
 	const outages = 30
 	if repaired := repairedOutages(t, outages, 9*time.Second, 5*time.Second); repaired == 0 || repaired > outages*2/3 {
 		t.Errorf("a push/pull has followed %d of %d outages, although a merge takes 5 s", repaired, outages)

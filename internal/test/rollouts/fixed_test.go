@@ -114,6 +114,7 @@ func TestHeirPassesStateOn(t *testing.T) {
 // because the cluster's only seed restarts. A seed does not fix the order of
 // goroutines, so a run may also need no exception.
 func TestSoleSeedHistories(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for _, test := range []struct {
 		seeds   []uint64
