@@ -45,8 +45,10 @@ func TestExperiments(t *testing.T) {
 			heading = cells
 		case flags > 0:
 			for j := flags + 2; j < len(cells)-1; j++ {
-				cells[j] = " " + measure(t, quoted(cells[flags])+" "+moreFlags(heading[j], cells[1]), cells[flags+1]) + " "
-				measured++
+				if args := quoted(cells[flags]) + " " + moreFlags(heading[j], cells[1]); isRepeated(args) {
+					cells[j] = " " + measure(t, args, cells[flags+1]) + " "
+					measured++
+				}
 			}
 			if now := strings.Join(cells, "|"); now != line {
 				lines[i] = now
@@ -66,6 +68,12 @@ func TestExperiments(t *testing.T) {
 	} else if t.Failed() {
 		t.Log("after an intended change of the protocol, run: go test ./cmd/memberlist-sim -run Experiments -update")
 	}
+}
+
+// isRepeated reports whether TestExperiments repeats a run. Those with disabled rules take
+// most of the time, and a change of the protocol also shows in the runs with all rules.
+func isRepeated(args string) bool {
+	return *updateGolden || longtest.Exploring() || !strings.Contains(args, "-without")
 }
 
 // TestScenarios runs the commands in testdata/scenarios.txt. No change may make
