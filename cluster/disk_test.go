@@ -126,6 +126,7 @@ func TestUnopenedMap(t *testing.T) {
 // map, for longer than TombstoneTTL. The map must be the same afterwards. Then one
 // member opens it, and deletes a key: the key must not return from the others.
 func TestMapsThatNobodyOpens(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	runWithDisk(t, 3, Options{TombstoneTTL: 2 * time.Minute}, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // wantLaterWriteWins lets one member write, and then another that is cut off from it.
@@ -44,6 +46,7 @@ func (c *counterCluster) restartAfterPowerFailure() {
 }
 
 func TestLaterWriteWinsAfterPowerFailure(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
 		c.start(threeVoters, onDisk)
@@ -55,6 +58,7 @@ func TestLaterWriteWinsAfterPowerFailure(t *testing.T) {
 }
 
 func TestLaterWriteWinsAfterRestartAbove(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
 		var once sync.Once

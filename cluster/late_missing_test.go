@@ -61,6 +61,7 @@ func TestDataDirectoryIsNotGivenUp(t *testing.T) {
 
 // No process that has seen the failure remains.
 func TestNewProcessesAwaitDataDirectory(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, prepare := range listedOrNot {
 		t.Run(name, func(t *testing.T) {
@@ -237,6 +238,7 @@ func TestSmallerRestartBlocksOnlyMissingMaps(t *testing.T) {
 
 // The members that close last have a map that the first ones have never heard of.
 func TestMembersThatKeptRunningMayHaveAnyMap(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, closeFirst := range map[string]func(*site){
 		"the others close before them": func(s *site) {

@@ -13,6 +13,7 @@ import (
 // the packets. All members must have the same data within 10 seconds after the
 // last write.
 func TestManyChanges(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	run(t, longtest.Pick(12, 40), func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
@@ -30,6 +31,7 @@ func TestManyChanges(t *testing.T) {
 // TestIdleTraffic checks that each member sends at most 6 bytes of shared data
 // per second while no data changes. One member does not use this package.
 func TestIdleTraffic(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	run(t, 5, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)

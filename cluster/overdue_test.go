@@ -38,6 +38,7 @@ func (c *counterCluster) runOthers(on *counter) (running *atomic.Int64) {
 }
 
 func TestOverdueNodeTakesNoShards(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
 		c.start(threeVoters)

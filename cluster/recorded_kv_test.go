@@ -14,6 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/field"
 	"github.com/memberlist/memberlist/internal/cluster/kv"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
@@ -60,6 +61,7 @@ const (
 
 // Each confirmed write is there after the restart, and later writes win.
 func TestRecordedVoters(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for name, restartAt := range map[string]time.Duration{
 		"at once":               recordedKillAt,

@@ -169,6 +169,7 @@ func without(feeds []feed, names ...string) []feed {
 
 // Sync asks a random member. Calls overlap, so that there is always an attempt.
 func TestSilentMembersDelayNoSync(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	for how, silence := range silences {
 		t.Run(how, func(t *testing.T) {

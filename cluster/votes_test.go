@@ -13,6 +13,7 @@ import (
 func aheadBy(d time.Duration) func(*counter) { return func(m *counter) { m.ahead = d } }
 
 func TestEpochsRiseAfterPowerFailure(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
 		c.start(threeVoters, onDisk, aheadBy(time.Hour))
@@ -172,6 +173,7 @@ func TestSeparateMajoritiesStopShards(t *testing.T) {
 }
 
 func TestDeployStopsAtMisspelledVoter(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withCounters(t, func(t *testing.T, c *counterCluster) {
 		c.start(threeVoters)

@@ -83,6 +83,7 @@ func TestPutSpreadsInMilliseconds(t *testing.T) {
 
 // Members that do not have a map gossip its changes nevertheless.
 func TestMapOfFewMembers(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(20, asUsual)

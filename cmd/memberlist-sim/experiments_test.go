@@ -70,10 +70,10 @@ func TestExperiments(t *testing.T) {
 	}
 }
 
-// isRepeated reports whether TestExperiments repeats a run. Those with disabled rules take
-// most of the time, and a change of the protocol also shows in the runs with all rules.
+// isRepeated reports whether TestExperiments repeats a run. Those with disabled rules or
+// 1,000 nodes take most of the time, and a change of the protocol also shows in the others.
 func isRepeated(args string) bool {
-	return *updateGolden || longtest.Exploring() || !strings.Contains(args, "-without")
+	return *updateGolden || longtest.Exploring() || !strings.Contains(args, "-without") && !strings.Contains(args, "-n 1000")
 }
 
 // TestScenarios runs the commands in testdata/scenarios.txt. No change may make

@@ -15,6 +15,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -117,6 +118,7 @@ func TestNodeDoesNotWaitForItself(t *testing.T) {
 
 // The only Join of the node fails, so it must find its seed by itself.
 func TestStrictNodeSaysWhichSeedItWaitsFor(t *testing.T) {
+	longtest.Require(t)
 	inBootstrap(t, func(b *bootstrap) {
 		b.create("old", &nodetest.App{State: func(bool) []byte { return []byte("data") }})
 		b.Partition([]string{"old"})
@@ -412,6 +414,7 @@ func TestStrictFirstStartIsCheap(t *testing.T) {
 }
 
 func TestWaitingIsCheap(t *testing.T) {
+	longtest.Require(t)
 	inBootstrap(t, func(b *bootstrap) {
 		const size = 6
 		b.Transport("silent")
@@ -444,6 +447,7 @@ func TestStuckNodeNamesOnlyTheSilentSeed(t *testing.T) {
 }
 
 func TestRefusalLastsWhileItBlocksTheStart(t *testing.T) {
+	longtest.Require(t)
 	inBootstrap(t, func(b *bootstrap) {
 		stranger := b.create("stranger", new(nodetest.App), func(c *memberlist.Config) { c.Label = "other" })
 		m := b.create("a", new(nodetest.App), strictly)

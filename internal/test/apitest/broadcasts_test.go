@@ -303,6 +303,7 @@ func TestSingleTransmissionsGoToAllMembers(t *testing.T) {
 }
 
 func TestSmallClusterSustainsItsRate(t *testing.T) {
+	longtest.Require(t)
 	for _, test := range []struct{ members, perSecond, size int }{{2, 900, 135}, {3, 900, 135}, {3, 150, 800}, {2, 150, 696}} {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
 			all := startGossipers(env, test.members, nil)
@@ -335,6 +336,7 @@ const backlogWarning = "NotifyMsg is too slow for the messages that arrive"
 
 // The burst arrives within seconds, and NotifyMsg needs a minute for its copies.
 func TestBurstReachesSlowMembers(t *testing.T) {
+	longtest.Require(t)
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		const count = 3000
 		log := &LogRecorder{Level: slog.LevelWarn}

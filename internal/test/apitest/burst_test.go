@@ -125,6 +125,7 @@ func TestWaitingMessagesEndWithContextAndShutdown(t *testing.T) {
 }
 
 func TestBurstDelaysNoOtherMessage(t *testing.T) {
+	longtest.Require(t)
 	for name, c := range map[string]struct {
 		calls, size int
 		other       string // the member that gets a shorter message

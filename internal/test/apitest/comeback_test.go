@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -33,6 +34,7 @@ func startWithApp(t *testing.T, network *memberlisttest.Network, name string, ap
 }
 
 func TestNodeLearnsOfEachDeath(t *testing.T) {
+	longtest.Require(t)
 	unplug := func(n *memberlisttest.Network) { n.Partition([]string{"e"}) }
 	stall := func(n *memberlisttest.Network) { n.Pause("e") }
 	for name, c := range map[string]struct {

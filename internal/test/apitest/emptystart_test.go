@@ -284,6 +284,7 @@ func TestPlainMemberIsAwaitedOnce(t *testing.T) {
 
 // Run promises pauses of about 30 seconds while a source fails.
 func TestWaitingNodeRetriesFailedPartOfSource(t *testing.T) {
+	longtest.Require(t)
 	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
 		var calls atomic.Int64
 		registry := func(ctx context.Context) ([]string, error) {

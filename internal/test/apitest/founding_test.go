@@ -100,6 +100,7 @@ func TestMembersFindRestartedSeeds(t *testing.T) {
 
 // A registry lists the seeds only while they run, and their successors have other addresses.
 func TestReplacedSeedsGetTheState(t *testing.T) {
+	longtest.Require(t)
 	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
 		var listed atomic.Value
 		registry := func(ctx context.Context) ([]string, error) { return listed.Load().(discover.Source)(ctx) }

@@ -101,6 +101,7 @@ func (f lastingFault) run(t *testing.T, polls bool) (x, a string) {
 
 // Nodes retry with exponential backoff, which must not make a problem come and go.
 func TestLastingFaultIsReportedOnce(t *testing.T) {
+	longtest.Require(t)
 	for name, fault := range lastingFaults {
 		for how, polls := range map[string]bool{"Join": false, "discover": true} {
 			if polls && fault.later != nil && !fault.fades { // the seeds play no part

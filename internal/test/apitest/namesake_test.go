@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -216,6 +217,7 @@ func TestNamesakeLeavesWhilePredecessorStillAnswers(t *testing.T) {
 // The host of a member vanishes. The member restarts at another address, and
 // leaves before, while or after it takes its name over.
 func TestMovedMemberLeaves(t *testing.T) {
+	longtest.Require(t)
 	const ms = time.Millisecond
 	for _, downtime := range []time.Duration{0, 700 * ms, 5 * time.Second} {
 		for _, lifetime := range []time.Duration{0, 100 * ms, 500 * ms, 2 * time.Second} {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miekg/dns"
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -248,6 +249,7 @@ func TestExplainPaused(t *testing.T) {
 // Node d advertises an address at which there is no node. Connections to this
 // address time out or are refused.
 func TestExplainWrongAddress(t *testing.T) {
+	longtest.Require(t)
 	for _, refuse := range []bool{false, true} {
 		setTransport := func(c *memberlist.Config) {
 			c.Transport = unroutedTransport{c.Transport.(*memberlisttest.Transport), c.Name == "d", refuse}

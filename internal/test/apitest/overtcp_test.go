@@ -161,6 +161,7 @@ func (w oneWriter) write(b []byte, addr string) (time.Time, error) {
 // The members are so far apart that a new connection hardly fits into ProbeTimeout.
 // That is no reason to send packets to a host that may be lost.
 func TestLostHostBlocksTCPTransportBriefly(t *testing.T) {
+	longtest.Require(t)
 	for name, test := range map[string]struct {
 		hasQueue bool
 		most     int // packets, in the mean

@@ -90,6 +90,7 @@ func (d *deploy) roll(names []string, r *rand.Rand) {
 }
 
 func TestRollingRestartRemovesNoRunningProcess(t *testing.T) {
+	longtest.Require(t)
 	for size, runs := range map[int]int{9: longtest.Runs(3, 20), 30: longtest.Runs(1, 5), 100: 1} {
 		for _, loss := range []float64{0, 0.05} {
 			t.Run(fmt.Sprint(size, " members, loss ", loss), func(t *testing.T) {

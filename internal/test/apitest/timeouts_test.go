@@ -156,6 +156,7 @@ func TestPushPullsThatTimeOutAreAProblem(t *testing.T) {
 
 // A slow LocalState uses up the time before the dial, or before the response.
 func TestSlowLocalStateIsAPushPullTimeout(t *testing.T) {
+	longtest.Require(t)
 	for name, c := range map[string]struct {
 		own, other int64 // the seconds that LocalState takes
 		want       string

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // What the members that keep the state use.
@@ -54,6 +55,7 @@ func TestGatewayWriteOutlastsOutage(t *testing.T) {
 
 // Several push/pulls follow each loss.
 func TestGatewayWarnsOfLostWrite(t *testing.T) {
+	longtest.Require(t)
 	for name, test := range map[string]struct {
 		keepers string
 		write   func(*cluster) []write
@@ -102,6 +104,7 @@ func TestGatewayDoesNotWarnOfReplacedWrite(t *testing.T) {
 
 // A member has failed, but the gateway still reaches all others.
 func TestGatewayBesideFailedMemberIsQuiet(t *testing.T) {
+	longtest.Require(t)
 	for name, grow := range map[string]func(*cluster){
 		withOutbox:    func(c *cluster) { c.growWithGateways(withOutbox) },
 		withQueue:     func(c *cluster) { c.growWithGateways(withQueue) },

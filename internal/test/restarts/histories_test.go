@@ -17,6 +17,7 @@ import (
 // confirmed write may be lost, and the shards must run whenever all members are
 // back or removed.
 func TestHistories(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	longtest.ForEachSeed(t, longtest.Runs(1, 150), func(t *testing.T, seed uint64) {
 		inSeededWorld(t, seed, func(w *world) {

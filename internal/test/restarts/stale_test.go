@@ -33,6 +33,7 @@ func stoppedInTurn(t *testing.T, p program, f func(*world)) {
 }
 
 func TestShardsWaitForMemberThatClosedLast(t *testing.T) {
+	longtest.Require(t)
 	for name, p := range map[string]program{
 		"plain": plain, "without Drain": {noDrain: true}, "late maps": {lateMaps: true}, "saving at the end": {saveAfter: time.Millisecond},
 	} {

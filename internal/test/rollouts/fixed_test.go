@@ -95,6 +95,7 @@ var strictHazards = map[string]func(*plan){
 }
 
 func TestStrictBootstrap(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	strict := ordinary()
 	strict.strict = true

@@ -37,6 +37,9 @@ func playSeedsWhile(t *testing.T, n int, isInDoubt func(*summary) bool, planOf f
 }
 
 func TestRandomRollouts(t *testing.T) {
+	if *numHistories == 0 {
+		longtest.Require(t)
+	}
 	t.Parallel()
 	for _, test := range []struct {
 		name      string
