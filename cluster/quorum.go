@@ -10,6 +10,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/memberlist/memberlist/internal/cluster/majority"
 	"github.com/memberlist/memberlist/internal/util/text"
 )
 
@@ -19,7 +20,7 @@ import (
 // are safe for concurrent use.
 type Quorum struct {
 	node   *Node
-	voters []string
+	voters majority.Voters
 	grace  time.Duration
 
 	// guarded by Node.mu
@@ -108,9 +109,8 @@ func (q *Quorum) update() {
 		return
 	}
 	q.state.Present, q.state.Missing = present, missing
-	majority := len(present) > len(q.voters)/2
 	switch {
-	case !majority:
+	case !q.voters.Suffice(len(present)):
 		if q.timer != nil {
 			q.timer.Stop()
 			q.timer = nil

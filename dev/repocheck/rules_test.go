@@ -18,6 +18,7 @@ var pure = []string{
 	"internal/cluster/format",
 	"internal/cluster/handover",
 	"internal/cluster/kv",
+	"internal/cluster/majority",
 	"internal/cluster/owners",
 	"internal/cluster/peers",
 	"internal/cluster/repair",
@@ -115,11 +116,11 @@ var allowedImports = map[string][]string{
 	"cluster/spread":   {"util/recent", "cluster/entries", "cluster/format"},
 	"cluster/repair":   {"cluster/entries", "cluster/format"},
 	"cluster/peers":    {"cluster/format"},
-	"cluster/handover": {"util/hashing", "cluster/entries", "cluster/format", "cluster/peers", "cluster/repair"},
+	"cluster/handover": {"util/hashing", "cluster/entries", "cluster/format", "cluster/majority", "cluster/peers", "cluster/repair"},
 	"cluster/eviction": {"cluster/entries", "cluster/format"},
 	"cluster/replica":  {"core/gossip", "util/hashing", "cluster/entries", "cluster/eviction", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
-	"cluster/shards":   {"util/hashing", "cluster/field", "cluster/owners"},
-	"cluster/runner":   {"core/diagnose", "util/logging", "cluster/field", "cluster/owners", "cluster/rpc", "cluster/shards", "util/task", "util/text", "core/wire"},
+	"cluster/shards":   {"util/hashing", "cluster/field", "cluster/majority", "cluster/owners"},
+	"cluster/runner":   {"core/diagnose", "util/logging", "cluster/field", "cluster/majority", "cluster/owners", "cluster/rpc", "cluster/shards", "util/task", "util/text", "core/wire"},
 	"core/join":        {"util/address", "util/errno", "core/readiness", "util/task", "util/text"},
 	"core/direct":      {"util/hashing"},
 	"core/outbox":      {"core/swim", "core/wire"},
@@ -130,6 +131,8 @@ var allowedImports = map[string][]string{
 	"cluster/owners":   {"util/hashing"},
 	"util/certs":       {"util/text"},
 	"core/memnet":      {"util/hashing", "util/text"},
+
+	"cluster/succession": {"cluster/majority"},
 }
 
 // isTestTool reports whether a folder below internal has a package that only

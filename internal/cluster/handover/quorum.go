@@ -5,6 +5,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/majority"
 )
 
 // quorum says who must confirm this member's changes. Each has its own goals, so
@@ -28,7 +29,7 @@ func (t *Tracker) quorumOf(voters []string) *quorum {
 	if i := slices.IndexFunc(t.quorums, func(q *quorum) bool { return slices.Equal(q.voters, voters) }); i >= 0 {
 		return t.quorums[i]
 	}
-	q := &quorum{voters: voters, receivers: slices.Clone(voters), need: len(voters)/2 + 1}
+	q := &quorum{voters: voters, receivers: slices.Clone(voters), need: majority.Voters(voters).Needed()}
 	if i := slices.Index(voters, t.Self); i >= 0 {
 		q.receivers = slices.Delete(q.receivers, i, i+1)
 		q.need--

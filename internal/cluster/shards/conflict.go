@@ -1,6 +1,10 @@
 package shards
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/cluster/majority"
+)
 
 // Leases exclude each other only if their majorities share a voter. That holds for two
 // lists of which one has a further voter, so the voters can change in steps. A member
@@ -17,16 +21,6 @@ type Conflict struct {
 	Voters []string
 }
 
-// majoritiesOverlap reports whether each majority of one list shares a voter with each
-// of the other. A member without voters promises nothing, so it contradicts nobody.
-func majoritiesOverlap(a, b []string) bool {
-	if len(a) == 0 || len(b) == 0 || slices.Equal(a, b) {
-		return true
-	}
-	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
-	return len(a)/2+1+len(b)/2+1 > len(all)
-}
-
 // updateConflicts is called when the members have changed. gone are those that this
 // member no longer lists.
 func (m *Machine) updateConflicts(gone view) {
@@ -39,15 +33,18 @@ func (m *Machine) updateConflicts(gone view) {
 	})
 	for _, p := range m.participants {
 		isKnown := slices.ContainsFunc(m.conflicts, func(c Conflict) bool { return c.Member == p.Name })
-		if !isKnown && !majoritiesOverlap(m.opts.Voters, p.Voters) && m.members.listsMost(m.opts.Voters) && m.members.listsMost(p.Voters) {
+		if !isKnown && m.members.canSplit(m.opts.Voters, p.Voters) {
 			m.conflicts = append(m.conflicts, Conflict{p.Name, p.Voters})
 		}
 	}
 }
 
-// listsMost reports whether the view has a majority of some voters.
-func (v view) listsMost(voters []string) bool {
-	return len(slices.DeleteFunc(slices.Clone(voters), func(name string) bool { return v.find(name) == nil })) > len(voters)/2
+// canSplit reports whether the view has a majority of each of two lists of voters, and
+// such majorities need not share a voter. A member without voters promises nothing, so
+// it contradicts nobody.
+func (v view) canSplit(a, b majority.Voters) bool {
+	isListed := func(name string) bool { return v.find(name) != nil }
+	return !slices.Equal(a, b) && !a.Overlaps(b) && a.Most(isListed) && b.Most(isListed)
 }
 
 // Conflicts returns the members that keep this one from assigning shards. The slice is

@@ -1,6 +1,10 @@
 package shards
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/cluster/majority"
+)
 
 // A confirmed write is at a majority of the voters. But a voter that restarts without
 // its data forgets what it has confirmed. So a fetch (fetch.go) is complete only if it
@@ -34,13 +38,16 @@ type Testimony struct {
 // Testimonies has one element for each voter.
 type Testimonies []Testimony
 
-func (ts Testimonies) count(f func(Testimony) bool) (n int) {
-	for _, t := range ts {
-		if f(t) {
+// most reports whether a condition holds for a majority of the voters.
+func (ts Testimonies) most(holds func(Testimony) bool) bool {
+	voters, n := make(majority.Voters, len(ts)), 0
+	for i, t := range ts {
+		voters[i] = t.Voter
+		if holds(t) {
 			n++
 		}
 	}
-	return n
+	return voters.Suffice(n)
 }
 
 // Suffice reports whether a fetch is complete.
@@ -50,11 +57,11 @@ func (ts Testimonies) Suffice() bool {
 
 // HaveMajority reports whether most voters are heard.
 func (ts Testimonies) HaveMajority() bool {
-	return ts.count(func(t Testimony) bool { return t.IsHeard }) > len(ts)/2
+	return ts.most(func(t Testimony) bool { return t.IsHeard })
 }
 
 func (ts Testimonies) areIntact() bool {
-	return ts.count(func(t Testimony) bool { return !t.IsHeard || t.Memory != Intact }) <= len(ts)/2
+	return !ts.most(func(t Testimony) bool { return !t.IsHeard || t.Memory != Intact })
 }
 
 // AreOfFounders reports whether all voters that are heard are Blank.

@@ -7,6 +7,8 @@ package succession
 import (
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/majority"
 )
 
 // jointTime is the time within which the members of a joint stop begin to drain.
@@ -190,8 +192,8 @@ func (s *survey) isAny(outlook outlook) bool {
 
 // AreOutvoted reports whether the voters that do not stay are a majority. They could
 // restart the shards without any write that the others confirm from now on.
-func AreOutvoted(voters []string, stays func(string) bool) bool {
-	return len(slices.DeleteFunc(slices.Clone(voters), stays)) > len(voters)/2
+func AreOutvoted(voters majority.Voters, stays func(string) bool) bool {
+	return voters.Most(func(name string) bool { return !stays(name) })
 }
 
 // endSurvey notes the successors that may get newer state than this member has.
