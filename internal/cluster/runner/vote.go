@@ -1,8 +1,8 @@
 package runner
 
 // This file has what a member does as a voter, besides answering messages: it stores
-// the clock of the epochs (shards.Record), and catches up if it has started without its
-// data (shards.Memory).
+// the clock of the epochs (shards.Record), and fetches the maps if it has started
+// without its data (shards.Memory).
 
 import (
 	"context"
@@ -85,51 +85,34 @@ func (g *Group) Seal() {
 	}
 }
 
-// catchUp makes the memory of a voter intact, unless the node is closed before.
+// startVoting tells the machine whether this voter has its memory.
+func (s *Shards) startVoting() {
+	isIntact := s.host.IsIntact(s.opts.Name)
+	s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.StartVoting(t, isIntact) })
+	s.announceRecall() // before the node announces the end of its start
+}
+
+// catchUp carries out shards.Output.CatchUp, unless the node is closed before.
 func (s *Shards) catchUp() {
-	ctx, cancel := context.WithCancel(s.closing)
-	defer cancel()
-	go s.noteHistory(ctx)
-	if !s.awaitMajority() {
-		return
-	}
-	f := s.fetcher.newFetch(ctx)
-	if _, err := f.complete(ctx, s.host.View); err != nil {
+	f := s.fetcher.newFetch(s.closing)
+	defer f.cancel()
+	if _, err := f.complete(f.ctx, s.host.View); err != nil {
 		return
 	}
 	v := s.host.View()
-	founders := f.founders(v)
+	heard := f.testimonies(v)
 	s.host.NoteIntact(s.opts.Name)
-	s.changeOffer(func(o *Offer) { o.Memory, o.Founders, o.Removed = shards.Intact, founders, s.voters.removed(v) })
+	s.changeOffer(func(o *Offer) { o.Removed = s.voters.removed(v) })
+	s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.CaughtUp(t, heard) })
 }
 
-// awaitMajority waits until most voters have started. It returns false if the node is
-// closed before.
-func (s *Shards) awaitMajority() bool {
-	for v := s.host.View(); !s.voters.present(v).HaveMajority(); v = s.host.View() {
-		select {
-		case <-v.Outdated:
-		case <-s.closing.Done():
-			return false
-		}
-	}
-	return true
-}
-
-// noteHistory announces that this voter is Behind as soon as it sees a sign of earlier
-// state. It then does not found the shards anew when the member with that state is gone.
-func (s *Shards) noteHistory(ctx context.Context) {
-	for v := s.host.View(); !s.voters.haveHistory(v, s.opts.Process); v = s.host.View() {
-		select {
-		case <-v.Outdated:
-		case <-ctx.Done():
-			return
-		}
-	}
+// announceRecall carries out shards.Output.HasNewRecall.
+func (s *Shards) announceRecall() {
 	s.changeOffer(func(o *Offer) {
-		if o.Memory == shards.Blank {
-			o.Memory = shards.Behind
-		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		recall := s.machine.Recall()
+		o.Memory, o.Founders = recall.Memory, recall.Founders
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 //   - None of them knows of an earlier state. They are the founders of the shards. A
 //     majority that has lost its memory at once looks the same.
 //
-// A voter's memory is intact once it has completed a fetch itself.
+// A voter's memory is intact once it has completed a fetch itself (catchup.go).
 
 // Memory says whether a voter has all that its previous processes have confirmed.
 type Memory uint8
@@ -31,6 +31,7 @@ const (
 type Testimony struct {
 	Voter     string
 	IsHeard   bool   // its entries have arrived
+	Process   uint64 // if it is heard
 	Memory    Memory // when it was asked
 	IsRemoved bool   // an operator has given up its state
 }
@@ -52,7 +53,7 @@ func (ts Testimonies) most(holds func(Testimony) bool) bool {
 
 // Suffice reports whether a fetch is complete.
 func (ts Testimonies) Suffice() bool {
-	return len(ts) == 0 || ts.HaveMajority() && (ts.areIntact() || len(ts.Awaited()) == 0 || ts.AreOfFounders())
+	return len(ts) == 0 || ts.HaveMajority() && (ts.areIntact() || len(ts.Awaited()) == 0 || ts.areOfFounders())
 }
 
 // HaveMajority reports whether most voters are heard.
@@ -64,9 +65,19 @@ func (ts Testimonies) areIntact() bool {
 	return !ts.most(func(t Testimony) bool { return !t.IsHeard || t.Memory != Intact })
 }
 
-// AreOfFounders reports whether all voters that are heard are Blank.
-func (ts Testimonies) AreOfFounders() bool {
+// areOfFounders reports whether all voters that are heard are Blank.
+func (ts Testimonies) areOfFounders() bool {
 	return !slices.ContainsFunc(ts, func(t Testimony) bool { return t.IsHeard && t.Memory != Blank })
+}
+
+// founders returns the processes of the voters that are heard, if all are Blank.
+func (ts Testimonies) founders() (processes []uint64) {
+	for _, t := range ts {
+		if t.IsHeard && ts.areOfFounders() {
+			processes = append(processes, t.Process)
+		}
+	}
+	return processes
 }
 
 // Awaited returns the voters that are neither heard nor removed.

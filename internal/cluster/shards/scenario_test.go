@@ -48,6 +48,13 @@ func (s *scenario) do(words []string) {
 		}
 	case "disks": // the voters have data directories
 		s.records = make(map[string]Record)
+	case "memory": // voters catch up from now on, except that these start with their data
+		s.intact = make(map[string]bool)
+		for _, name := range args {
+			s.intact[name] = true
+		}
+	case "trace": // shows all that happens, without a warm-up
+		s.trace = s.write
 	case "clocks": // the error of those that start from now on
 		s.skew = s.duration(args[0])
 	case "pause":
@@ -150,6 +157,20 @@ func formatMessage(msg *Message) string {
 		return "confirm"
 	}
 	return "release"
+}
+
+func (w *world) formatRecall(r Recall) string {
+	text := [...]string{"intact", "blank", "behind"}[r.Memory]
+	var founders []string
+	for _, m := range w.members {
+		if slices.Contains(r.Founders, m.Process) {
+			founders = append(founders, m.Name)
+		}
+	}
+	if len(founders) > 0 {
+		text += fmt.Sprint(", with the founders ", founders)
+	}
+	return text
 }
 
 func formatReason(r Reason) string {
