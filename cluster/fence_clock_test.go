@@ -85,7 +85,7 @@ func TestKVLeavesOtherMapsToWallClock(t *testing.T) {
 			m := &counter{name: name, Node: New(c.net.LANConfig(name), Options{Seeds: fixedSeeds(c.net.Addr("a"), c.net.Addr("b"))})}
 			m.counts, c.members[name] = OpenMap[int](m.Node, "counts"), m
 			if name == "a" {
-				store = OpenKV[int](m.Node, "store", KVOptions{Voters: []string{"a"}})
+				store = OpenKV[int](m.Node, "store", KVOptions{Voters: []string{"a"}, AllowInMemory: true})
 			}
 			starting.Go(func() {
 				if err := m.Start(t.Context()); err != nil {

@@ -24,10 +24,11 @@ func ExampleKV() {
 	network := memberlisttest.NewNetwork(nil)
 	defer network.Close()
 	voters := []string{"a", "b", "c"}
-	sessions := make(map[string]*cluster.KV[session]) // by member
+	options := cluster.KVOptions{Voters: voters, AllowInMemory: true} // a service gives its voters an Options.Dir instead
+	sessions := make(map[string]*cluster.KV[session])                 // by member
 	for _, name := range voters {
 		node := newWorker(network, name, nil)
-		sessions[name] = cluster.OpenKV[session](node, "sessions", cluster.KVOptions{Voters: voters})
+		sessions[name] = cluster.OpenKV[session](node, "sessions", options)
 		start(node)
 		defer node.Close()
 	}
@@ -61,10 +62,11 @@ func ExampleCounters() {
 	network := memberlisttest.NewNetwork(nil)
 	defer network.Close()
 	voters := []string{"a", "b", "c"}
-	var quotas []*cluster.Counters // one for each member
+	options := cluster.KVOptions{Voters: voters, AllowInMemory: true} // a service gives its voters an Options.Dir instead
+	var quotas []*cluster.Counters                                    // one for each member
 	for _, name := range voters {
 		node := newWorker(network, name, nil)
-		quotas = append(quotas, cluster.OpenCounters(node, "quotas", cluster.KVOptions{Voters: voters}))
+		quotas = append(quotas, cluster.OpenCounters(node, "quotas", options))
 		start(node)
 		defer node.Close()
 	}

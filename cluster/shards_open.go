@@ -22,7 +22,7 @@ type ShardOption struct {
 	fewestMoves bool
 	grace       time.Duration
 
-	writesByLease bool // the shards change maps only with changeAsOwner
+	isOfKV bool // only voters run the shards, which change maps only with changeAsOwner
 }
 
 // WithFewestMoves assigns shards by rendezvous hashing alone. When a member
@@ -128,7 +128,7 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 			opts.Method = shards.Rendezvous
 		}
 		if o.voters != nil {
-			opts.Voters, opts.WritesByLease = o.voters, o.writesByLease
+			opts.Voters, opts.WritesByLease, opts.OnlyVotersRun = o.voters, o.isOfKV, o.isOfKV
 			opts.Lease = cmp.Or(o.lease, min(leaseIntervals*opts.ProbeInterval, shards.MaxLease))
 		}
 	}

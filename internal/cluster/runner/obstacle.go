@@ -18,11 +18,12 @@ type situation struct {
 	voters voters
 
 	isInRun       bool // Shards.Run is in progress
+	isClient      bool // see Shards.isClient
 	isWaiting     bool // some shards are assigned here, and should start
 	isFetching    bool
 	isHeld        bool // the fetch waits for newer state, which the host reports
 	isFull        bool // the fetch has stalled, and the store has no room for it
-	hasLease      bool // or needs none
+	hasLease      bool // or needs none; for a client, most voters are members
 	getsNoPackets bool
 
 	conflict string // see voters.conflict
@@ -34,12 +35,16 @@ type situation struct {
 // situationLocked returns the current situation.
 func (s *Shards) situationLocked() situation {
 	running, late := s.machine.Obstacles()
+	hasLease := s.machine.HasLease()
+	if s.isClient() {
+		hasLease = s.voters.tooFew(s.view) == ""
+	}
 	return situation{
 		view: s.view, voters: s.voters, conflict: s.voters.conflict(s.view, s.machine.Conflicts()), running: running, late: late,
 		isInRun: s.run != nil, isWaiting: !s.machine.Waiting().Empty(), isFetching: s.machine.IsFetching(),
 		isFull:   s.isFull.Load(),
 		isHeld:   s.machine.IsFetching() && s.host.AwaitsNewest(s.opts.Name),
-		hasLease: s.machine.HasLease(), getsNoPackets: s.host.GetsNoPackets(),
+		isClient: s.isClient(), hasLease: hasLease, getsNoPackets: s.host.GetsNoPackets(),
 	}
 }
 

@@ -15,6 +15,9 @@ import (
 
 func (s *Shards) isVoter() bool { return slices.Contains(s.opts.Voters, s.opts.Self) }
 
+// isClient reports whether this member only calls shards that the voters run.
+func (s *Shards) isClient() bool { return s.opts.OnlyVotersRun && !s.isVoter() }
+
 // restoreLocked passes the stored record to the machine, as soon as the data directory
 // has been read.
 func (s *Shards) restoreLocked(t shards.Time) {

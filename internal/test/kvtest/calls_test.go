@@ -186,6 +186,7 @@ func TestInvalidOptionsFailStart(t *testing.T) {
 		{"n", options{Voters: []string{}}, "KVOptions.Voters"},
 		{"n", options{Voters: voters, AllowSplitBrain: true}, "both Voters and AllowSplitBrain"},
 		{"n", options{Voters: voters, Client: true}, "cannot be a client"},
+		{"n", options{Voters: voters}, `the voter "a" has no Options.Dir`},
 		{"n", options{Voters: []string{"a", "b", ""}}, "empty name"},
 		{"n", options{Voters: []string{"a", "b", "a"}}, "a name twice"},
 		{"n", options{Voters: voters, Lease: 5}, "the lease is 5ns"},

@@ -20,7 +20,7 @@ import (
 
 var (
 	voters     = []string{"a", "b", "c"}
-	withVoters = cluster.KVOptions{Voters: voters}
+	withVoters = cluster.KVOptions{Voters: voters, AllowInMemory: true}
 )
 
 // fleet creates nodes on one network.

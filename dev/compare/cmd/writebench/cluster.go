@@ -23,7 +23,7 @@ type clusterStore struct {
 // start starts the members. They keep the data in memory if dir is empty.
 func (s *clusterStore) start(ctx context.Context, keys int, dir string) error {
 	s.revisions = make([]uint64, keys)
-	voters := cluster.KVOptions{Voters: []string{"n0", "n1", "n2"}}
+	voters := cluster.KVOptions{Voters: []string{"n0", "n1", "n2"}, AllowInMemory: dir == ""}
 	var seeds []string
 	for _, name := range voters.Voters {
 		conf := memberlist.DefaultLANConfig()
