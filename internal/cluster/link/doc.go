@@ -10,6 +10,8 @@
 //     (throttle.go) gets fewer streams.
 //   - If a message stays unanswered, the link asks the member (inquiry.go). So it
 //     learns whether packets pass, and whether the process answers or has ended.
+//   - If only the link to a member is broken, another member forwards the
+//     messages (relay.go).
 //   - The copies of a message for several members show who is slow (race.go).
 //
 // A message may be lost, and may arrive twice. If one TCP connection silently

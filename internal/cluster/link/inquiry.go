@@ -64,6 +64,7 @@ type reach struct {
 	noPackets bool          // streams work, but packets do not pass in both directions
 	roundTrip time.Duration // as of the latest inquiry or Ordered batch
 	hedge     hedge
+	detour    detour
 	waited    time.Duration // by the ping that ended the latest inquiry, or 0
 	inquiry   *inquiry      // in progress, or nil
 	askedAt   time.Time     // when the latest inquiry has ended
@@ -132,8 +133,8 @@ func (r *reach) pingDelay() (delay time.Duration) {
 	return delay
 }
 
-// Answers returns false if a member was found not to answer. It does not wait,
-// but asks such a member again.
+// Answers returns false if a member was found not to answer, even through a
+// relay. It does not wait, but asks such a member again.
 func (l *Link) Answers(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,7 +143,7 @@ func (l *Link) Answers(name string) bool {
 		return true
 	}
 	l.askAfter(p, askPause)
-	return false
+	return l.isRelayed(p)
 }
 
 // PacketsPass returns false if a member was found to answer only over streams, or
@@ -218,6 +219,9 @@ func (l *Link) noteAck(p *peer) {
 
 // setStatus changes the status of a member. l.mu is held.
 func (l *Link) setStatus(p *peer, s status) {
+	if s == answering {
+		p.detour = detour{}
+	}
 	if s == p.status {
 		return
 	}
@@ -298,6 +302,7 @@ func (l *Link) sendQuestions(ctx context.Context, end func(), p *peer, q *inquir
 			end()
 		}
 	})
+	l.searchRelay(p, q)
 	if q.missed >= pingsPerRoundTrip && !q.hasDialed {
 		q.hasDialed = true
 		l.spawn(func() { l.sendHello(ctx, p, q) })
@@ -359,6 +364,9 @@ func (l *Link) judge(p *peer, q *inquiry) (afterwards func()) {
 		return func() {}
 	}
 	s := q.verdict()
+	if s == ended && l.isRelayed(p) { // a firewall refuses the connections
+		s = silent
+	}
 	if s == answering || q.hasResult {
 		l.conclude(p, s, s == answering || p.noPackets)
 	} else {

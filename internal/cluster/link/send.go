@@ -55,7 +55,7 @@ type Message struct {
 	Done func(error)
 }
 
-// The errors for Message.Done, besides those of Carrier.SendStream.
+// The errors for Message.Done, besides ErrRelayed and those of Carrier.SendStream.
 var (
 	errGone     = errors.New("the member is gone")
 	errNoRoom   = errors.New("too much to send")
@@ -99,6 +99,12 @@ func (l *Link) Send(m Message) (takesStream bool) {
 	if p == nil {
 		l.mu.Unlock()
 		return m.fail(errGone)
+	}
+	if l.isRelayed(p) {
+		l.askAfter(p, askPause) // renews the echo, or finds that the link works again
+		relay := p.detour.relay
+		l.mu.Unlock()
+		return l.Send(m.through(relay))
 	}
 	takesPacket, takesStream := l.choose(p, &m)
 	if takesPacket || takesStream {
