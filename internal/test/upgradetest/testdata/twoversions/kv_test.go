@@ -19,8 +19,9 @@ import (
 	releasedcluster "github.com/memberlist/memberlist/released/cluster"
 )
 
-// kvMembers are the voters of a KV, and a client.
-var kvMembers = append(slices.Clone(names), "client")
+// kvMembers are the voters of a KV, a client, and a member that owns keys only in the
+// release.
+var kvMembers = append(slices.Clone(names), "client", "owner")
 
 // A KV goes on through an upgrade and a rollback. Each voter is stopped for a while, so
 // each pair of versions makes a majority. No call may fail.
@@ -52,6 +53,29 @@ func TestKVOutlastsKills(t *testing.T) {
 			k.startAll(v[0], v[1])
 		}
 	})
+}
+
+// The member that is no voter closes last, so the voters may wait for its state. If
+// they had no data directories, it has the only copy.
+func TestKVOutlastsStopOfAll(t *testing.T) {
+	for _, votersForget := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			k := newKVHistory(t)
+			k.startAll(k.earlier)
+			time.Sleep(10 * time.Second)
+			for _, name := range kvMembers {
+				k.check(k.members[name].node.Close())
+				time.Sleep(2 * time.Second)
+				if votersForget && slices.Contains(names, name) {
+					k.check(os.RemoveAll(k.dirOf(name)))
+				}
+			}
+			k.startAll(k.current)
+			k.check(k.members["owner"].node.Close())
+			delete(k.members, "owner")
+			k.work()
+		})
+	}
 }
 
 // item is an Item of either version.
