@@ -137,7 +137,8 @@ func (d *disk) wait(err error, compactAt time.Time) bool {
 func (d *disk) save(write func() error) error {
 	d.mu.Lock()
 	s := d.next
-	d.latest, d.next = s, &save{done: make(chan struct{})}
+	s.next = &save{done: make(chan struct{})}
+	d.latest, d.next = s, s.next
 	drain(d.node.unsaved)
 	if len(d.files) == 0 {
 		drain(d.urgent) // whoever has asked for a write so far gets this one

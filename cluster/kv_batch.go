@@ -25,6 +25,7 @@ const (
 // kvBatch is the calls that share a request.
 type kvBatch struct {
 	calls    []kv.Call
+	deadline time.Time       // the latest one of the calls, or zero
 	isSealed bool            // it takes no further calls
 	previous <-chan struct{} // done of the owner's previous batch, or nil
 
@@ -33,27 +34,37 @@ type kvBatch struct {
 	err       error
 }
 
-// kvBatches has the latest batch of each owner, until that is done.
-type kvBatches struct {
-	mu      sync.Mutex // also guards the calls of batches that are not sealed
-	byOwner map[string]*kvBatch
+// batchKey is equal for calls that may share a request. The request's timeout also ends
+// the calls without a deadline, so those that wait longer need another one.
+type batchKey struct {
+	owner     string
+	isPatient bool // the deadline is later than callTimeout
 }
 
-// add adds a call to an owner's batch. The call with the position 0 must have it sent.
-func (all *kvBatches) add(owner string, c kv.Call) (b *kvBatch, position int) {
+// kvBatches has the latest batch of each key, until that is done.
+type kvBatches struct {
+	mu     sync.Mutex // also guards the calls and deadlines of batches that are not sealed
+	latest map[batchKey]*kvBatch
+}
+
+// add adds a call to a batch. The call with the position 0 must have it sent.
+func (all *kvBatches) add(key batchKey, c kv.Call, deadline time.Time) (b *kvBatch, position int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	b = all.byOwner[owner]
+	b = all.latest[key]
 	switch {
 	case b == nil, len(b.calls) == kv.MaxCalls:
 		b = &kvBatch{done: make(chan struct{})}
 	case b.isSealed:
 		b = &kvBatch{calls: make([]kv.Call, 0, len(b.calls)+1), previous: b.done, done: make(chan struct{})}
 	}
-	if all.byOwner == nil {
-		all.byOwner = make(map[string]*kvBatch)
+	if all.latest == nil {
+		all.latest = make(map[batchKey]*kvBatch)
 	}
-	all.byOwner[owner], b.calls = b, append(b.calls, c)
+	if deadline.After(b.deadline) {
+		b.deadline = deadline
+	}
+	all.latest[key], b.calls = b, append(b.calls, c)
 	return b, len(b.calls) - 1
 }
 
@@ -72,11 +83,11 @@ func (all *kvBatches) seal(b *kvBatch) {
 }
 
 // finish passes a batch's result to its calls.
-func (all *kvBatches) finish(owner string, b *kvBatch) {
+func (all *kvBatches) finish(key batchKey, b *kvBatch) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.byOwner[owner] == b {
-		delete(all.byOwner, owner)
+	if all.latest[key] == b {
+		delete(all.latest, key)
 	}
 	close(b.done)
 }
@@ -88,9 +99,11 @@ func (s *kvStore) sendBatched(ctx context.Context, c kv.Call) (kv.Response, erro
 	if owner == nil || len(c.Value) > maxBatchedValue || ctx.Err() != nil {
 		return s.send(ctx, c)
 	}
-	b, position := s.batches.add(owner.Name, c)
+	deadline, hasDeadline := ctx.Deadline()
+	key := batchKey{owner.Name, hasDeadline && time.Until(deadline) > callTimeout}
+	b, position := s.batches.add(key, c, deadline)
 	if position == 0 {
-		go s.sendBatch(owner.Name, b) // it must outlast the context of any one call
+		go s.sendBatch(key, b) // it must outlast the context of any one call
 	}
 	select {
 	case <-b.done:
@@ -107,10 +120,10 @@ func (s *kvStore) sendBatched(ctx context.Context, c kv.Call) (kv.Response, erro
 }
 
 // sendBatch sends a batch, and waits for the response.
-func (s *kvStore) sendBatch(owner string, b *kvBatch) {
-	defer s.batches.finish(owner, b)
+func (s *kvStore) sendBatch(key batchKey, b *kvBatch) {
+	defer s.batches.finish(key, b)
 	s.batches.seal(b)
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), max(callTimeout, time.Until(b.deadline)))
 	defer cancel()
 	answer, err := s.shards.runner.TryCall(ctx, s.shards.runner.NewRequest(ctx, kvQuery.Name, b.calls[0].Key, kv.EncodeCalls(b.calls...)))
 	if err != nil {

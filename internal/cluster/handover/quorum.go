@@ -17,6 +17,7 @@ type quorum struct {
 	unconfirmed []*goal  // those that may need a handover
 
 	announced map[string]format.Announcement // the latest one of each other voter, which may be gone
+	others    *quorum                        // see withoutSelf; nil until it is needed
 }
 
 // AddVoters begins to keep the announcements of some voters. Otherwise one that
@@ -46,6 +47,19 @@ func (t *Tracker) quorumOf(voters []string) *quorum {
 		q.track(sp)
 	}
 	return q
+}
+
+// withoutSelf returns the quorum in which a further receiver takes the place of this
+// member's vote in q.
+func (t *Tracker) withoutSelf(q *quorum) *quorum {
+	if q.others == nil {
+		q.others = &quorum{voters: q.voters, receivers: q.receivers, need: q.need + 1, announced: q.announced}
+		t.quorums = append(t.quorums, q.others) // after q, which quorumOf must find
+		for _, sp := range t.spaces {
+			q.others.track(sp)
+		}
+	}
+	return q.others
 }
 
 // track gives a space its goal for the quorum. Voters confirm only maps.

@@ -56,7 +56,24 @@ func (t *Tracker) ConfirmBy(now time.Duration, voters []string) (byVoters, rest 
 // ConfirmMapBy returns a ticket for the unconfirmed changes of one map, which only a
 // majority of the voters can confirm. The caller must Release it.
 func (t *Tracker) ConfirmMapBy(now time.Duration, sp *Space, voters []string) *Ticket {
-	ticket, q := new(Ticket), t.quorumOf(voters)
+	return t.confirmMap(now, sp, t.quorumOf(voters))
+}
+
+// ConfirmMapByOthers is like ConfirmMapBy, but the majority must not include this
+// member. It returns nil if the other voters are too few for that.
+func (t *Tracker) ConfirmMapByOthers(now time.Duration, sp *Space, voters []string) *Ticket {
+	q := t.quorumOf(voters)
+	switch {
+	case q != nil && !slices.Contains(voters, t.Self):
+		return t.confirmMap(now, sp, q)
+	case q == nil || q.need == len(q.receivers):
+		return nil
+	}
+	return t.confirmMap(now, sp, t.withoutSelf(q))
+}
+
+func (t *Tracker) confirmMap(now time.Duration, sp *Space, q *quorum) *Ticket {
+	ticket := new(Ticket)
 	for _, g := range sp.own {
 		if g.quorum == q && g.confirmed < g.latest {
 			t.pursue(now, ticket, g)

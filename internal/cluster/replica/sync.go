@@ -41,6 +41,14 @@ func (m *Member) ConfirmMapBy(t Time, sp *Space, voters []string) *Ticket {
 	return m.handovers.ConfirmMapBy(m.now, sp.handover, voters)
 }
 
+// ConfirmMapByOthers is like ConfirmMapBy, but the majority must not include this
+// member. It returns nil if the other voters are too few for that.
+func (m *Member) ConfirmMapByOthers(t Time, sp *Space, voters []string) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	return m.handovers.ConfirmMapByOthers(m.now, sp.handover, voters)
+}
+
 // AdoptMaps is called when this member continues the work of one that has failed,
 // and so may have the last copy of its changes. Whoever confirms the next change
 // of a map gets these, too.
