@@ -151,6 +151,8 @@ func (d *disk) save(write func() error) error {
 	s.answers = nil
 	if s.err != nil {
 		d.latest = nil
+	} else {
+		d.saves++
 	}
 	close(s.done)
 	d.mu.Unlock()

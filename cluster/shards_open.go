@@ -52,6 +52,10 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 // when it has caught up. If that needs an absent voter, the shards wait until it
 // returns, or is removed with Memberlist.ForceRemove.
 //
+// A member whose [Node.SaveError] lasts for a few probe intervals hands its shards
+// off, provided that a voter's disk still works. It takes them back when its own disk
+// has worked for some seconds, or if no other member takes shards.
+//
 // The changes that a former owner makes to a [Map] lose to those of the next one,
 // whatever the clocks say. If a callback or handler has not returned when the next
 // owner may start, for example after a stall, all changes of maps on its node return

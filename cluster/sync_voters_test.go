@@ -47,8 +47,8 @@ func TestVotersWithFailingDisksConfirmNothing(t *testing.T) {
 		third.files.Before(fail)
 		result := make(chan error, 1)
 		owner.hold(func(ctx context.Context) { result <- errors.Join(owner.counts.Put("k", 2), owner.Sync(ctx)) })
-		if err := <-result; !errors.Is(err, ErrNotConfirmed) {
-			t.Errorf("got %v, want ErrNotConfirmed", err)
+		if err := <-result; !errors.Is(err, ErrNotConfirmed) || !strings.Contains(err.Error(), "the disk is full, fails or hangs") {
+			t.Errorf("got %v, want an ErrNotConfirmed that names the disks", err)
 		}
 		third.files.Before(nil)
 		time.Sleep(10 * time.Second)

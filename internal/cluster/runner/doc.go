@@ -13,6 +13,8 @@
 //   - drainer hands all shards over (drain.go), and confirmer answers it on the
 //     other members (drain_answer.go).
 //   - fetcher gets the maps after a failure (fetch.go, state.go).
+//   - diskWatch decides whether a failing disk makes the member yield its
+//     shards (disk.go).
 //   - monitor (problems.go) and readiness (ready.go) judge a situation, which
 //     says why shards do not start (obstacle.go).
 //

@@ -38,6 +38,17 @@ func (f *fleet) fail(names ...string) (repair func()) {
 	return repair
 }
 
+// forSicknesses runs a test with failing disks, and with hanging ones.
+func forSicknesses(t *testing.T, test func(t *testing.T, f *fleet, sicken func(...string) (repair func()))) {
+	for name, sicken := range map[string]func(*fleet, ...string) func(){"failing": (*fleet).fail, "hanging": (*fleet).hang} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, f *fleet) {
+				test(t, f, func(names ...string) func() { return sicken(f, names...) })
+			})
+		})
+	}
+}
+
 func within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
@@ -92,20 +103,16 @@ func TestCallWaitsThroughCompaction(t *testing.T) {
 }
 
 func TestOneSickDiskFailsNoCall(t *testing.T) {
-	for name, sicken := range map[string]func(*fleet, ...string) func(){"failing": (*fleet).fail, "hanging": (*fleet).hang} {
-		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T, f *fleet) {
-				_, b, _ := f.startVoters(withDir)
-				sicken(f, "a")
-				const rounds = 16
-				for range rounds {
-					addToAll(within(t, time.Second), t, b, nil)
-					time.Sleep(time.Second)
-				}
-				wantCounts(t, b, rounds)
-			})
-		})
-	}
+	forSicknesses(t, func(t *testing.T, f *fleet, sicken func(...string) func()) {
+		_, b, _ := f.startVoters(withDir)
+		sicken("a")
+		const rounds = 16
+		for range rounds {
+			addToAll(within(t, time.Second), t, b, nil)
+			time.Sleep(time.Second)
+		}
+		wantCounts(t, b, rounds)
+	})
 }
 
 // The healthy voter's receipt must not count for the owner as well.
