@@ -151,6 +151,7 @@ func (d *disk) save(write func() error) error {
 	s.answers = nil
 	if s.err != nil {
 		d.latest = nil
+		s.next.takeOver(answers)
 	} else {
 		d.saves++
 	}

@@ -119,9 +119,17 @@ func TestOneSickDiskFailsNoCall(t *testing.T) {
 func TestOneHealthyDiskConfirmsNothing(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
 		_, _, c := f.startVoters(withDir)
-		repair := f.fail("a", "b")
+		f.fail("a", "b")
 		addToAll(within(t, 3*time.Second), t, c, cluster.ErrUncertain)
-		repair()
-		addToAll(t.Context(), t, c, nil)
+	})
+}
+
+func TestCallsEndSoonAfterDisksRecover(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		_, _, c := f.startVoters(withDir)
+		const failure = 18 * time.Second
+		time.AfterFunc(failure, f.fail(voters...))
+		addToAll(within(t, failure+2*time.Second), t, c, nil)
+		wantCounts(t, c, 1)
 	})
 }
