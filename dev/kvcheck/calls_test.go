@@ -43,6 +43,9 @@ func (w *world) keepCalling(ctx context.Context, p *process, r *rand.Rand) {
 
 // beginCall begins a random call.
 func (w *world) beginCall(p *process, key int, r *rand.Rand) {
+	if w.isQuiet.Load() {
+		return
+	}
 	ops := []operation{get, get, touch, put, create, swap, swap, remove, removeIf}
 	if isCounter(key) {
 		ops = []operation{add, add, get}

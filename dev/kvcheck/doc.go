@@ -1,6 +1,7 @@
 // Package kvcheck checks that cluster.KV is linearizable. Its tests run whole
 // clusters in virtual time, inject faults, record all calls, and let Porcupine search
-// for an order that explains their results.
+// for an order that explains their results. The faults hit processes and links
+// (faults_test.go), disks (disks_test.go), and tombstones (absence_test.go).
 //
 // A history has three voters, perhaps two more owners, and a client. Its seed chooses
 // the faults, the clocks' errors, and which members have a data directory. A seed does

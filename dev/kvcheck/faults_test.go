@@ -4,6 +4,7 @@ package kvcheck
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 
 type fault struct {
 	name     string
-	needsDir bool // it ends the processes of most voters
+	needsDir bool // it ends the processes of most voters, or harms their disks
 	inject   func(*world)
 }
 
@@ -22,6 +23,7 @@ var faults = []fault{
 	{"crash", false, (*world).crash},
 	{"lost-host", false, (*world).loseHost},
 	{"partition", false, (*world).partition},
+	{"broken-link", false, (*world).breakLink},
 	{"churn", false, (*world).churn},
 	{"lossy", false, (*world).losePackets},
 	{"no-streams", false, (*world).blockStreams},
@@ -31,7 +33,15 @@ var faults = []fault{
 	{"restart", true, (*world).restartAll},
 	{"kill-all", true, (*world).killAll},
 	{"power", true, (*world).cutPower},
+	{"sick-disk", true, (*world).sickenOneDisk},
+	{"sick-disks", true, (*world).sickenTwoDisks},
 }
+
+// absence takes minutes. So it runs only in long runs, and is never the second fault.
+var absence = fault{"absence", true, (*world).evictDuringAbsence}
+
+// allFaults are those with which a history can begin.
+var allFaults = append(slices.Clone(faults), absence)
 
 // busy returns when calls are on their way, so that a fault hits them.
 func (w *world) busy() {
@@ -118,6 +128,29 @@ func (w *world) partition() {
 	w.split()
 	w.sleep(1, 14)
 	w.heal()
+}
+
+// breakLink cuts the link between two voters, in one direction or in both. The third
+// voter reaches both, and may crash meanwhile.
+func (w *world) breakLink() {
+	order := w.shuffled(w.hosts[:len(voters)])
+	from, to, third := order[0], order[1], order[2]
+	w.busy()
+	w.cutLink(from, to)
+	if w.flip() {
+		w.cutLink(to, from)
+	}
+	w.sleep(2, 14)
+	if w.flip() {
+		w.writeAll(from)
+		w.sleep(0.005, 0.02)
+		w.kill(third)
+		w.sleep(0, 3)
+		w.start(third)
+		w.sleep(2, 6)
+	}
+	w.heal()
+	w.awaitStart(third)
 }
 
 // churn cuts other links every few seconds, without a time to recover.
@@ -259,10 +292,19 @@ func (w *world) cutPower() {
 	if isCut {
 		w.sleep(1, 1.5)
 	}
+	w.powerOffAll()
+	w.heal()
+	w.startAllBefore(late)
+}
+
+func (w *world) powerOffAll() {
 	for _, h := range w.all() {
 		w.powerOff(h)
 	}
-	w.heal()
+}
+
+// startAllBefore starts all hosts, and gives the others time to serve without the late one.
+func (w *world) startAllBefore(late *host) {
 	w.sleep(1, 2)
 	for _, h := range w.shuffled(w.all()) {
 		if h != late {

@@ -23,14 +23,17 @@ var (
 // Each history begins with one fault, and a third of them continue with another that
 // the seed chooses.
 func TestHistories(t *testing.T) {
-	chosen := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return *onlyFault != "" && f.name != *onlyFault })
+	chosen := slices.DeleteFunc(slices.Clone(allFaults), func(f fault) bool { return *onlyFault != "" && f.name != *onlyFault })
 	if len(chosen) == 0 {
 		t.Fatalf("there is no fault %q", *onlyFault)
 	}
-	total := cmp.Or(*histories, longtest.Runs(1, 20)*len(faults))
+	total := cmp.Or(*histories, longtest.Runs(1, 20)*len(allFaults))
 	for _, f := range chosen {
 		t.Run(f.name, func(t *testing.T) {
-			var played, calls, uncertain, failed int
+			if f.name == absence.name && *histories == 0 {
+				longtest.Require(t)
+			}
+			var played, calls, uncertain, failed, evicting int
 			longtest.ForEachSeed(t, (total+len(chosen)-1)/len(chosen), func(t *testing.T, seed uint64) {
 				w, stuck := play(t, seed, f, planted{})
 				if err := cmp.Or(w.check(), stuck); err != nil {
@@ -38,8 +41,11 @@ func TestHistories(t *testing.T) {
 				}
 				played, uncertain, failed = played+1, uncertain+w.uncertain, failed+w.failed
 				calls += len(slices.Concat(w.calls[:]...))
+				if w.hasEvicted {
+					evicting++
+				}
 			})
-			t.Logf("%d histories with %d calls, of which %d are uncertain; %d more have failed", played, calls, uncertain, failed)
+			t.Logf("%d histories (%d with evictions) with %d calls, of which %d are uncertain; %d more have failed", played, evicting, calls, uncertain, failed)
 		})
 	}
 }
@@ -50,8 +56,12 @@ func play(t *testing.T, seed uint64, first fault, p planted) (w *world, stuck er
 	if second := seed % uint64(3*len(faults)); second < uint64(len(faults)) {
 		plan = append(plan, faults[second])
 	}
+	maxBytes := 0
+	if first.name == absence.name {
+		maxBytes = smallStore
+	}
 	synctest.Test(t, func(t *testing.T) {
-		w = newWorld(t, seed, first.needsDir || plan[len(plan)-1].needsDir, p)
+		w = newWorld(t, seed, first.needsDir || plan[len(plan)-1].needsDir, maxBytes, p)
 		defer w.end()
 		w.awaitStart(w.client)
 		stuck = w.readAll()

@@ -32,6 +32,10 @@ const never = time.Duration(math.MaxInt64)
 // rounds its TTL down to milliseconds.
 const rounding = 20 * time.Millisecond
 
+// lateness is how much later a value may expire. A replica counts the TTL from the
+// value's arrival, and a stall or a partition delays that.
+const lateness = 15 * time.Second
+
 type input struct {
 	op           operation
 	key          int
@@ -55,16 +59,17 @@ type state struct {
 	revision uint64        // the highest one so far
 	isUnseen bool          // an uncertain call has written the value, so its revision is higher
 	expires  time.Duration // not before this time
+	gone     time.Duration // a call that begins later does not find the value
 	now      time.Duration // at least: the latest expiry
 }
 
 // model is not deterministic, because it does not know exactly when a value expires.
-// It checks that none expires early, and that none returns.
+// It checks that none expires early or much too late, and that none returns.
 var model = (&porcupine.NondeterministicModel{
 	Init: func() []any { return []any{state{}} },
 	Step: func(s, i, o any) (possible []any) {
 		old, in, out := s.(state), i.(input), o.(output)
-		for _, before := range old.until(out.at) {
+		for _, before := range old.during(in.at, out.at) {
 			if after, ok := before.step(in, out); ok {
 				possible = append(possible, after)
 			}
@@ -77,20 +82,23 @@ var model = (&porcupine.NondeterministicModel{
 
 var hashSeed = maphash.MakeSeed()
 
-// until returns the states that a call can find if it ends at the given time.
-func (s state) until(end time.Duration) []state {
+// during returns the states that a call can find.
+func (s state) during(begin, end time.Duration) []state {
+	expired := state{revision: s.revision, now: s.expires}
 	switch {
 	case end < s.now:
 		return nil
 	case s.value == 0 || s.expires == never || end < s.expires:
 		return []state{s}
+	case begin > s.gone:
+		return []state{expired}
 	}
-	return []state{s, {revision: s.revision, now: s.expires}}
+	return []state{s, expired}
 }
 
 // step returns the state after a call, and whether the call's result fits.
 func (s state) step(in input, out output) (state, bool) {
-	next, err := s.apply(in)
+	next, err := s.apply(in, out.at)
 	switch {
 	case out.err == cluster.ErrUncertain:
 		return next, true
@@ -106,18 +114,27 @@ func (s state) step(in input, out output) (state, bool) {
 	return next, !next.isUnseen && out.value == next.value && out.revision == next.revision
 }
 
-// apply returns the state after a call, and the call's error.
-func (s state) apply(in input) (state, error) {
-	exists, expires := s.value != 0, never
-	if in.ttl > 0 {
-		expires = in.at + in.ttl - rounding
+// expiry returns the earliest and the latest end of a TTL that a call sets.
+func (in input) expiry(end time.Duration) (earliest, latest time.Duration) {
+	switch {
+	case in.ttl == 0:
+		return never, never
+	case end == never:
+		return in.at + in.ttl - rounding, never
 	}
+	return in.at + in.ttl - rounding, end + in.ttl + in.ttl/16 + lateness // Touch may add a sixteenth
+}
+
+// apply returns the state after a call that ends at the given time, and the call's error.
+func (s state) apply(in input, end time.Duration) (state, error) {
+	exists := s.value != 0
+	expires, gone := in.expiry(end)
 	matches := !s.isUnseen && s.revision == in.revision
 	switch {
 	case in.op == add && s.value+in.value > in.limit:
 		return s, cluster.ErrLimit
 	case in.op == put, !exists && (in.op == create || in.op == add):
-		return state{in.value, s.revision, true, expires, s.now}, nil
+		return state{in.value, s.revision, true, expires, gone, s.now}, nil
 	case in.op == add:
 		s.value, s.isUnseen = s.value+in.value, true
 	case in.op == remove, in.op == removeIf && exists && matches:
@@ -125,7 +142,7 @@ func (s state) apply(in input) (state, error) {
 	case !exists:
 		return s, cluster.ErrNotFound
 	case in.op == touch:
-		s.expires = max(s.expires, expires)
+		s.expires, s.gone = max(s.expires, expires), max(s.gone, gone)
 	case in.op == swap && matches:
 		s.value, s.isUnseen = in.value, true
 	case in.op != get:

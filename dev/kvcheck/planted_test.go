@@ -40,15 +40,20 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 // Each case changes one line of the library, and runs TestHistories with that.
 func TestRemovedSafeguardsAreFound(t *testing.T) {
 	const confirm = "func(c kvRunning) bool { return c.hasRun }"
-	for name, c := range map[string]struct{ fault, old, new string }{
-		"inherited entries stay":  {"rivals", "owned.isInherited || hasExpired", "hasExpired"},
-		"reads do not wait":       {"rivals", confirm, "func(c kvRunning) bool { return c.MustWrite }"},
-		"writes do not wait":      {"partition", confirm, "func(c kvRunning) bool { return !c.MustWrite }"},
-		"no change is uncertain":  {"lossy", "c.Failure(err)", "kv.Failure(kv.Unavailable, err)"},
-		"values expire too early": {"crash", "step.Next.Stored(), step.Next.TTL", "step.Next.Stored(), step.Next.TTL/2"},
+	const put = "step.Next.Stored(), step.Next.TTL"
+	const owner, sync, quorum = "cluster/kv_owner.go", "cluster/sync_owner.go", "internal/cluster/handover/quorum.go"
+	for name, c := range map[string]struct{ fault, file, old, new string }{
+		"inherited entries stay":   {"rivals", owner, "owned.isInherited || hasExpired", "hasExpired"},
+		"reads do not wait":        {"rivals", owner, confirm, "func(c kvRunning) bool { return c.MustWrite }"},
+		"writes do not wait":       {"partition", owner, confirm, "func(c kvRunning) bool { return !c.MustWrite }"},
+		"no change is uncertain":   {"lossy", owner, "c.Failure(err)", "kv.Failure(kv.Unavailable, err)"},
+		"values expire too early":  {"crash", owner, put, put + "/2"},
+		"values expire too late":   {"rivals", owner, put, put + "*1000"},
+		"a sick disk counts":       {"sick-disks", sync, "if err == nil && own != nil &&", "if false && own != nil &&"},
+		"one receipt counts twice": {"sick-disks", quorum, "receivers: q.receivers, need", "receivers: append([]string{anyMember}, q.receivers...), need"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			overlay := overlayWith(t, "../../cluster/kv_owner.go", c.old, c.new)
+			overlay := overlayWith(t, "../../"+c.file, c.old, c.new)
 			if !longtest.Exploring() {
 				t.Skipf("set %s to rebuild the library", longtest.ExploreEnv)
 			}
