@@ -46,14 +46,21 @@ func (w *world) evictDuringAbsence() {
 	w.sleep(5, 15)
 }
 
-// takeAway stops a host, or cuts it off, until the result is called.
+// takeAway keeps a host from storing changes until the result is called.
 func (w *world) takeAway(h *host) (comeBack func()) {
-	switch w.r.IntN(3) {
+	switch w.r.IntN(4) {
 	case 0:
 		w.isolate(h)
 		return w.heal
 	case 1:
 		w.shutDown(h.process, true)
+	case 2: // only its memory gets them
+		repair := w.sicken(h)
+		return func() {
+			w.powerOff(h)
+			repair()
+			w.start(h)
+		}
 	default:
 		w.powerOff(h)
 	}

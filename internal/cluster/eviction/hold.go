@@ -6,7 +6,7 @@ package eviction
 //   - while it is absent and may return with data,
 //   - for a while afterwards, until it and those that have copied its data have
 //     caught up, and
-//   - while it is listed, but messages do not reach it.
+//   - while it is listed, but messages do not reach it, or its disk.
 //
 // The directory shows the first case to all members. For the others, a member
 // publishes the hold as a note: a lease that it renews while the hold lasts.

@@ -123,6 +123,16 @@ func (s *Shards) reportOnOthers(v *View) (r diskReport) {
 	return r
 }
 
+// keepTombstones is called in each probe interval. A KV's voter whose disk fails would
+// restart with the keys that have been deleted since.
+func (s *Shards) keepTombstones() {
+	if s.opts.WritesByLease {
+		for _, voter := range s.FailingDisks() {
+			s.host.KeepTombstones(voter)
+		}
+	}
+}
+
 // FailingDisks returns the voters whose disk is full, fails or hangs.
 func (s *Shards) FailingDisks() []string {
 	return s.voters.filter(s.host.View(), func(o Offer) bool { return o.Disk == diskFails })
