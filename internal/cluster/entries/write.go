@@ -45,7 +45,7 @@ func (s *Store) Delete(m *Map, key string) error {
 	if len(key) > MaxKey {
 		return nil // no member can have it
 	}
-	e := &Entry{Deleted: true, TTL: s.tombstoneTTL(m.visible(key))}
+	e := &Entry{Deleted: true, TTL: s.tombstoneTTL(m, m.visible(key))}
 	return s.write(m, key, e, s.MaxBytes+s.MaxBytes/2)
 }
 
