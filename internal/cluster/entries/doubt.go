@@ -22,6 +22,15 @@ func (s *Store) Doubt(m *Map, e *Entry) {
 // Store.RemoveDoubted.
 func (m *Map) HasDoubts() bool { return m.hasDoubts }
 
+// IsDoubted reports whether a key has a value that is in doubt.
+func (m *Map) IsDoubted(key string) bool {
+	if !m.hasDoubts {
+		return false
+	}
+	e := m.Find(key)
+	return e != nil && e.isDoubted
+}
+
 // RemoveDoubted removes and returns the values that are still in doubt.
 func (s *Store) RemoveDoubted(m *Map) (removed []*Entry) {
 	for e := range m.table.all {

@@ -32,7 +32,7 @@ const (
 	NoRoom                        // a received entry was refused because the store is full
 	Drafted                       // After is a new draft
 	DraftIgnored                  // the draft Before has given way to the entry of another member
-	Forgot                        // Map.Forgotten has grown
+	Forgot                        // Map.Forgotten or Map.Floor has grown
 	Dropped                       // data was discarded
 )
 

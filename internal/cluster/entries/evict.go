@@ -102,9 +102,10 @@ func (s *Store) TombstoneBytes() int { return s.memory.tombstones.bytes }
 func (s *Store) Evictable(limit time.Duration) int { return s.memory.tombstones.before(limit) }
 
 // DeleteRate returns the bytes of tombstones per second, from the first one after
-// a time until now. It leaves out the busiest span, which must be positive.
+// a time until now. It leaves out maps with voters, and the busiest span, which must be
+// positive.
 func (s *Store) DeleteRate(after, span time.Duration) float64 {
-	h := &s.memory.tombstones
+	h := &s.memory.holdable
 	list := h.after(after)
 	steady := h.bytes - h.before(after) - peak(list, span)
 	if steady == 0 {
@@ -130,7 +131,7 @@ func (s *Store) HorizonFor(bytes int, limit time.Duration) (horizon time.Duratio
 // once as far as room is needed, and the others in the next calls of Advance.
 // It visits each entry that has a lifetime.
 func (s *Store) Evict(horizon time.Duration) {
-	s.evicted = eviction{horizon: horizon, echoUntil: s.now + ShortTTL}
+	s.evicted = eviction{horizon: horizon, echoUntil: s.now + ShortTTL, pending: s.evicted.pending}
 	for _, d := range s.ends {
 		if isEvictable(d.owner, d.entry) && d.entry.Written < horizon {
 			s.evicted.pending = append(s.evicted.pending, d)

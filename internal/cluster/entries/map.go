@@ -22,6 +22,10 @@ type Map struct {
 	isKept    bool // see Store.SetKept
 	hasDoubts bool // see HasDoubts
 
+	floor       Floor
+	hasVoters   bool   // see Store.SetHasVoters
+	clockOffset uint64 // of the clock in the latest write's version to Time.Now, in microseconds; 0 if there was none
+
 	values, bytes int     // number of keys that the application sees, and their size with the values
 	index         index   // of these keys
 	scans         []*Scan // those between Begin and End

@@ -62,7 +62,7 @@ func (s *Store) Advance(t Time, isAnyoneAbsent bool) {
 
 // Next returns when Advance must be called next, or Never.
 func (s *Store) Next() time.Duration {
-	if len(s.evicted.pending) > 0 {
+	if s.IsEvicting() {
 		return s.now
 	}
 	return min(s.ends.next(), s.forgets.next())
@@ -77,6 +77,9 @@ func (s *Store) publish(m *Map, e *Entry) {
 // Set stores an entry in the place of that with the same key, even if that one
 // is newer.
 func (s *Store) Set(m *Map, e *Entry) {
+	if s.isReplacedBy(m, m.floor, e) { // other copies with this floor would not take it
+		e.TTL = ShortTTL
+	}
 	keyHash := KeyHash(e.Key)
 	if !e.Expired {
 		e.Hash = e.ComputeHash(keyHash)

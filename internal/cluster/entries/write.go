@@ -64,12 +64,18 @@ func (t Time) stamp() uint64 {
 
 // NextVersion returns the version of an ordinary change that writer makes at some time.
 func (m *Map) NextVersion(t Time, writer, key string) uint64 {
-	return OrdinaryVersion(t.stamp(), writer, m.visible(key))
+	return m.versionAfter(t.stamp(), writer, m.visible(key))
+}
+
+// versionAfter is OrdinaryVersion, but above the floor.
+func (m *Map) versionAfter(stamp uint64, writer string, old *Entry) uint64 {
+	return OrdinaryVersion(max(stamp, m.floor.UpTo+1), writer, old)
 }
 
 // write gives a change of the application its key and version, and stores it unless
 // the memory of all entries would exceed limit.
 func (s *Store) write(m *Map, key string, e *Entry, limit int) error {
+	m.clockOffset = s.stamp - uint64(s.now.Microseconds())
 	seen := m.visible(key)
 	if seen != nil {
 		e.Key = seen.Key
@@ -85,7 +91,7 @@ func (s *Store) write(m *Map, key string, e *Entry, limit int) error {
 	if m.Writes == WriteWeak && !m.HasOwners && !e.Deleted && (seen == nil || seen.IsWeak()) {
 		e.Version = weakVersion(s.wall, seen)
 	} else {
-		e.Version = OrdinaryVersion(s.stamp, s.Self, seen)
+		e.Version = m.versionAfter(s.stamp, s.Self, seen)
 	}
 	delete(m.ignored, e.Key)
 	if m.Writes == WriteDrafts {

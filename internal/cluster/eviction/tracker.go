@@ -26,7 +26,7 @@ type Store interface {
 	// Evictable returns how many bytes a horizon up to limit can free.
 	Evictable(limit time.Duration) int
 	// DeleteRate returns the bytes of tombstones per second, from the first one
-	// after a time until now, without the busiest span.
+	// after a time until now, without maps with voters and the busiest span.
 	DeleteRate(after, span time.Duration) float64
 	// HorizonFor returns the earliest horizon up to limit that frees so many
 	// bytes, or as many as possible. ok is false if it would free none.
@@ -63,9 +63,10 @@ func NewTracker(o Options) *Tracker {
 
 // limitOf returns the latest horizon that is safe for a member that may lack
 // the deletions since a time.
-func (t *Tracker) limitOf(since time.Duration) time.Duration {
-	return since - deliveryTime - t.DetectionTime
-}
+func (t *Tracker) limitOf(since time.Duration) time.Duration { return since - t.MinAge() }
+
+// MinAge returns how long each tombstone is kept.
+func (t *Tracker) MinAge() time.Duration { return deliveryTime + t.DetectionTime }
 
 // limit returns the latest horizon that is safe for all members.
 func (t *Tracker) limit(now time.Duration) time.Duration {

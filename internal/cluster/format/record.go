@@ -70,19 +70,30 @@ func (w Recorder) Map(c MapChanges) iter.Seq[[]byte] {
 
 // Origin returns the last record of a write. cutOff is the time since the
 // latest contact with another member. Of the digests of the maps in this write,
-// it stores only Began and Forgotten.
+// it stores only Floor, Began and Forgotten.
 func (w Recorder) Origin(own Age, cutOff time.Duration, written []Digest, annotation Annotation) []byte {
 	value := binary.AppendUvarint(nil, uint64(own.Origin))
 	value = binary.AppendUvarint(value, uint64(cutOff/time.Millisecond))
 	value = binary.AppendUvarint(value, uint64(max(0, own.Total-own.Contact)/time.Millisecond))
 	for _, d := range written {
-		if d.Began != 0 { // older releases keep only the last number of a map
-			value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, d.Space.ID), d.Began)
+		for _, number := range d.storedNumbers() {
+			value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, d.Space.ID), number)
 		}
-		value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, d.Space.ID), d.Forgotten)
 	}
 	e := &entries.Entry{Writer: w.Self, Value: string(annotation.appendTo(value))}
 	return appendEntry(w.header(originID, own.Contact), originID, e, w.Now)
+}
+
+// storedNumbers returns what Origin stores of a map. Older releases keep only the last
+// number.
+func (d Digest) storedNumbers() []uint64 {
+	switch {
+	case d.Floor.UpTo != 0:
+		return []uint64{d.Floor.From, d.Floor.UpTo, d.Began, d.Forgotten}
+	case d.Began != 0:
+		return []uint64{d.Began, d.Forgotten}
+	}
+	return []uint64{d.Forgotten}
 }
 
 func (w Recorder) header(space uint32, current time.Duration) []byte {

@@ -12,12 +12,14 @@ import (
 type Restorer struct {
 	Running time.Duration // of the latest record
 	Wall    uint64        // of the latest record
-	// Maps, Names, Late, Forgotten and Began are by the identifiers of the maps.
+	// Maps, Names, Late, Forgotten, Began and Floors are by the identifiers of the maps.
 	Maps  map[uint32]*StoredMap
 	Names map[uint32]string
 	Late  map[uint32]bool
 	// Retired has the contents of the results of RetiredMark.
 	Retired map[string]uint64
+	// NeedsFloors is what the latest write has said of the floors. The records do not have it.
+	NeedsFloors bool
 
 	HasOrigin  bool          // false if the records have none of originID, as the oldest stored data
 	Self       string        // the member that has written that record; "" if it does not say
@@ -25,6 +27,7 @@ type Restorer struct {
 	CutOff     time.Duration // of the same record: the time since the latest contact
 	Forgotten  map[uint32]uint64
 	Began      map[uint32]uint64
+	Floors     map[uint32]entries.Floor
 	Annotation string     // "" if the latest write has none
 	Retention  *Retention // the latest one; nil if the records have none
 }
@@ -49,6 +52,7 @@ func (r *Restorer) Add(record []byte) error {
 	r.Running, r.Wall = running, wall
 	if r.Maps == nil {
 		r.Maps, r.Forgotten, r.Began = make(map[uint32]*StoredMap), make(map[uint32]uint64), make(map[uint32]uint64)
+		r.Floors = make(map[uint32]entries.Floor)
 	}
 	if id == originID {
 		r.addOrigin(current, in)
@@ -93,10 +97,11 @@ func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 		case value.Failed():
 		case id == originID:
 			annotation = append(annotation, number)
-		case id == previous:
+		case id == previous: // the earlier numbers move to the front: see Digest.storedNumbers
+			r.Floors[id] = entries.Floor{From: r.Floors[id].UpTo, UpTo: r.Began[id]}
 			r.Began[id], r.Forgotten[id] = r.Forgotten[id], number
 		default:
-			r.Began[id], r.Forgotten[id], previous = 0, number, id
+			r.Floors[id], r.Began[id], r.Forgotten[id], previous = entries.Floor{}, 0, number, id
 		}
 	}
 	r.Annotation = decodeAnnotation(r.Annotation, annotation)

@@ -24,6 +24,8 @@
 //	Requested: what it lacks   →
 //	                           ←    a Receipt for each message
 //
+// In a map with a floor, an attempt has further steps (exchange.go).
+//
 // A member also confirms changes whenever it turns out to have the same digest.
 // A visitor or a closing member confirms nothing, because its data is about to
 // be lost.

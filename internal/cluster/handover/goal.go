@@ -15,6 +15,7 @@ type Space struct {
 	log        changeLog
 	own        []*goal // for the changes in log: Space.anyone, then one for each quorum
 	deliveries []*goal // those for which a ticket waits; one for each receiver
+	isTwoWay   bool    // see SetTwoWay
 
 	holders map[*peers.Peer]holder // the members that are known to have it; nil unless it is a late map
 }

@@ -186,8 +186,8 @@ func (t *Tracker) newToken() uint64 {
 	return t.token
 }
 
-// ReceiveReceipt counts the receipt for a message with entries.
-func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) {
+// ReceiveReceipt counts the receipt for a message with entries or a floor.
+func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) []format.Message {
 	if !msg.Flags.Has(format.IsRefused) { // a member that refuses quickly is no good choice
 		t.noteAnswer(now, msg.Back())
 	}
@@ -197,8 +197,9 @@ func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) {
 	if p := t.pushes[msg.Token]; p != nil {
 		t.receiveForPush(now, p, msg)
 	} else if a := t.sending[msg.Token]; a != nil && a.to.To == msg.From {
-		t.receiveForAttempt(now, a, msg)
+		return t.receiveForAttempt(now, a, msg)
 	}
+	return nil
 }
 
 // RetryWith stops waiting for a member that is gone or cannot be reached. Others

@@ -34,6 +34,8 @@ type Changes struct {
 	// Incomplete is true if Records lack changes, so the file must be
 	// rewritten.
 	Incomplete bool
+	// NeedsFloors is true while the folder must have FloorsVersion.
+	NeedsFloors bool
 }
 
 // Options are the settings of a Folder. All are required.
@@ -72,7 +74,7 @@ func Open(o Options, read func(record []byte) error) (*Folder, error) {
 			return nil, err
 		}
 	}
-	f := &Folder{source: o.Source, dir: d, data: recordFile{dir: d, name: "data"}, names: newNameFile(d)}
+	f := &Folder{source: o.Source, dir: d, data: recordFile{dir: d, name: "data", newest: Version}, names: newNameFile(d)}
 	if err := f.holdLock(); err != nil {
 		return nil, err
 	}
@@ -90,6 +92,9 @@ func Open(o Options, read func(record []byte) error) (*Folder, error) {
 
 // Names returns the stored names, in the order in which they were stored.
 func (f *Folder) Names() []string { return f.names.all }
+
+// NeedsFloors returns the stored Changes.NeedsFloors.
+func (f *Folder) NeedsFloors() bool { return f.names.file.version == FloorsVersion }
 
 // holdLock locks the folder, unless it is locked. It is another folder than
 // before if it was created again, or if a volume was mounted over it.
@@ -148,6 +153,7 @@ func (f *Folder) takeChanges() Changes {
 		f.schedule.erase(time.Now(), f.data.size)
 	}
 	f.names.add(c.Names)
+	f.names.needsFloors = c.NeedsFloors
 	f.pending.Records = append(f.pending.Records, c.Records...)
 	f.pending.Discarded = append(f.pending.Discarded, c.Discarded...)
 	f.data.complete = f.data.complete && !c.Incomplete
@@ -170,7 +176,7 @@ func (f *Folder) appendPending() error {
 // copy of what they discard, and the names of their maps.
 func (f *Folder) savePrerequisites() error {
 	if len(f.pending.Discarded) > 0 {
-		content := appendFrames(appendFrames(header(), f.pending.Discarded...), nil)
+		content := appendFrames(appendFrames(header(Version), f.pending.Discarded...), nil)
 		if err := f.dir.keepCopy("discarded", inMemory(content)); err != nil {
 			return err
 		}
@@ -229,7 +235,7 @@ func (f *Folder) rewrite() error {
 	size := fileSize(f.source.All())
 	err := f.names.detectLoss()
 	if err == nil {
-		err = f.data.rewrite(size, f.allRecords, f.laterRecords(max(size/2, minLaterLimit)))
+		err = f.data.rewrite(Version, size, f.allRecords, f.laterRecords(max(size/2, minLaterLimit)))
 	}
 	if err == nil {
 		f.pending.Records = nil

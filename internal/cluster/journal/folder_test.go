@@ -314,6 +314,18 @@ func TestIncompleteChanges(t *testing.T) {
 	wantStored(t, files, tb)
 }
 
+func TestVersionFollowsNeedOfFloors(t *testing.T) {
+	files := disktest.New()
+	tb := open(t, files, dir)
+	for i, needed := range []bool{true, true, false, true} {
+		tb.next.NeedsFloors, tb.next.Names = needed, []string{fmt.Sprint(i)}
+		check(t, tb.put("key", fmt.Sprint(i)))
+		if next := open(t, files.AfterKill(), dir); next.NeedsFloors() != needed || len(next.Names()) != i+1 {
+			t.Errorf("write %d: NeedsFloors is %v, and the names are %q", i, next.NeedsFloors(), next.Names())
+		}
+	}
+}
+
 // TestFileIsChanged changes the files of an open folder as an operator may. The
 // next process must find all data, and the operator a copy of the other file.
 func TestFileIsChanged(t *testing.T) {

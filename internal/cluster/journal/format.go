@@ -35,7 +35,7 @@ import (
 // Close appends an empty write, so that damage to the last records is not taken
 // for a power failure.
 //
-// The only format is 1. cluster/testdata has samples of stored data: data-1, and
+// The only format of data is 1. cluster/testdata has samples of stored data: data-1, and
 // the directories folder-COMMIT and voters-COMMIT, which also have the other files.
 //
 // The oldest stored data has frames with tagUnmarked, and no marks. Each of those
@@ -43,6 +43,10 @@ import (
 const (
 	// Version is the version of the format that this package writes.
 	Version = 1
+	// FloorsVersion replaces it in the file of the names while the records need a reader
+	// that knows their floors. The format is the same, but older releases refuse the
+	// folder. That file is small, so its version can change before the next write.
+	FloorsVersion = 2
 
 	headerText    = "memberlist data "      // precedes the version
 	maxHeader     = 64                      // bytes of the first line; leaves room for any version
@@ -66,7 +70,7 @@ var (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // header returns the first line of a file.
-func header() []byte { return fmt.Appendf(nil, "%s%d\n", headerText, Version) }
+func header(version int) []byte { return fmt.Appendf(nil, "%s%d\n", headerText, version) }
 
 // appendFrames appends a frame for each record.
 func appendFrames(b []byte, records ...[]byte) []byte {
@@ -172,7 +176,7 @@ func parse(content []byte, read func(record []byte) error) (b base, size int, er
 
 // parseBase calls read for each record of the base, and returns its size.
 func parseBase(content []byte, read func(record []byte) error) (size int, err error) {
-	size, err = parseHeader(content)
+	size, _, err = parseHeader(content, FloorsVersion)
 	if err != nil {
 		return 0, err
 	}
@@ -191,28 +195,28 @@ func parseBase(content []byte, read func(record []byte) error) (size int, err er
 	}
 }
 
-// checkBeginning returns the error of parse if the first beginningSize bytes of
-// a file show it.
-func checkBeginning(beginning []byte) error {
-	size, err := parseHeader(beginning)
+// checkBeginning returns the version of a file, which must be at most newest. It returns
+// the error of parse if the first beginningSize bytes show it.
+func checkBeginning(beginning []byte, newest int) (version int, err error) {
+	size, version, err := parseHeader(beginning, newest)
 	if err == nil && !hasIntactLength(beginning[size:]) {
-		return fmt.Errorf("%w at offset %d", ErrDamaged, size)
+		return 0, fmt.Errorf("%w at offset %d", ErrDamaged, size)
 	}
-	return err
+	return version, err
 }
 
-// parseHeader returns the length of the first line.
-func parseHeader(content []byte) (int, error) {
+// parseHeader returns the length of the first line, and the version in it.
+func parseHeader(content []byte, newest int) (size, version int, err error) {
 	line, _, found := bytes.Cut(content[:min(len(content), maxHeader)], []byte("\n"))
 	number, known := strings.CutPrefix(string(line), headerText)
-	version, err := strconv.Atoi(number)
+	version, err = strconv.Atoi(number)
 	switch {
 	case !found || !known || err != nil || version < 1:
-		return 0, fmt.Errorf("%w: it does not begin with %q and a version", ErrDamaged, headerText)
-	case version > Version:
-		return 0, fmt.Errorf("%w: its format is %d, and this version reads up to %d", ErrNewer, version, Version)
+		return 0, 0, fmt.Errorf("%w: it does not begin with %q and a version", ErrDamaged, headerText)
+	case version > newest:
+		return 0, 0, fmt.Errorf("%w: its format is %d, and this version reads up to %d", ErrNewer, version, newest)
 	}
-	return len(line) + 1, nil
+	return len(line) + 1, version, nil
 }
 
 // hasLaterWrite reports whether a write begins after an offset of a file.

@@ -12,10 +12,12 @@ type nameFile struct {
 	known  map[string]bool // the names in all
 	stored int             // the number of names in all that the file has
 	needed map[string]bool // those that prune keeps; nil unless mark was called
+
+	needsFloors bool // the file shall have FloorsVersion
 }
 
 func newNameFile(d dir) nameFile {
-	return nameFile{file: recordFile{dir: d, name: "names"}, known: make(map[string]bool)}
+	return nameFile{file: recordFile{dir: d, name: "names", version: Version, newest: FloorsVersion}, known: make(map[string]bool)}
 }
 
 // load reads the file. Without data, its names mean nothing, and it is
@@ -23,14 +25,14 @@ func newNameFile(d dir) nameFile {
 func (n *nameFile) load(hasData bool) error {
 	if !hasData {
 		_ = n.file.load(func([]byte) error { return nil })
-		n.file.complete = false
+		n.file.complete, n.file.version = false, Version
 		return nil
 	}
 	err := n.file.load(func(name []byte) error {
 		n.add([]string{string(name)})
 		return nil
 	})
-	n.stored = len(n.all)
+	n.stored, n.needsFloors = len(n.all), n.file.version == FloorsVersion
 	return err
 }
 
@@ -77,7 +79,15 @@ func (n *nameFile) prune() error {
 // rewrite replaces the file.
 func (n *nameFile) rewrite() error {
 	all := slices.Values(nameRecords(n.all))
-	return n.file.rewrite(fileSize(all), all, func() ([][]byte, error) { return nil, nil })
+	return n.file.rewrite(n.version(), fileSize(all), all, func() ([][]byte, error) { return nil, nil })
+}
+
+// version returns the one that the file shall have.
+func (n *nameFile) version() int {
+	if n.needsFloors {
+		return FloorsVersion
+	}
+	return Version
 }
 
 // detectLoss makes the next call of save write the file again if it is lost.
@@ -92,12 +102,14 @@ func (n *nameFile) detectLoss() error {
 	return err
 }
 
-// save stores the names that the file lacks.
-func (n *nameFile) save() error {
-	if n.stored == len(n.all) {
-		return nil
+// save stores the names that the file lacks, and its version.
+func (n *nameFile) save() (err error) {
+	switch {
+	case n.file.version != n.version():
+		err = errIncomplete
+	case n.stored < len(n.all):
+		err = n.file.append(nameRecords(n.all[n.stored:]))
 	}
-	err := n.file.append(nameRecords(n.all[n.stored:]))
 	if errors.Is(err, errIncomplete) {
 		err = n.rewrite()
 	}

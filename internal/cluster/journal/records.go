@@ -28,9 +28,11 @@ var errIncomplete = errors.New("the file lacks earlier records")
 // checked: it may have been removed, overwritten, replaced or mounted over.
 // The next write then keeps a copy of the other file, and stores all records.
 type recordFile struct {
-	dir  dir
-	name string
+	dir    dir
+	name   string
+	newest int // the highest version that it may have
 
+	version  int
 	base     base
 	size     int64  // without the remains of an interrupted write
 	tail     []byte // up to tailSize bytes before the offset size
@@ -53,7 +55,8 @@ func (r *recordFile) load(read func(record []byte) error) error {
 	if err != nil {
 		return err
 	}
-	if err := checkBeginning(beginning); err != nil { // a foreign file may not fit into the memory
+	version, err := checkBeginning(beginning, r.newest) // a foreign file may not fit into the memory
+	if err != nil {
 		return fmt.Errorf("%s: %w", r.dir.join(r.name), err)
 	}
 	content, err := readUpTo(file, math.MaxInt)
@@ -64,7 +67,7 @@ func (r *recordFile) load(read func(record []byte) error) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.dir.join(r.name), err)
 	}
-	r.base, r.complete = base, true
+	r.version, r.base, r.complete = version, base, true
 	r.advance(content[:size])
 	return nil
 }
@@ -213,7 +216,7 @@ func (r *recordFile) keepForeign() error {
 
 // fileSize returns the size of a file that rewrite creates for these records.
 func fileSize(all iter.Seq[[]byte]) int64 {
-	return int64(len(header())+emptyFrame) + framesSize(all)
+	return int64(len(header(Version))+emptyFrame) + framesSize(all)
 }
 
 // framesSize returns the size of the frames of records.
@@ -227,8 +230,8 @@ func framesSize(records iter.Seq[[]byte]) (size int64) {
 // rewrite replaces the file by one of about this size with the given records.
 // After each part it calls changes, which may call append, and returns records
 // that must follow the others. After an error, r has either file.
-func (r *recordFile) rewrite(size int64, all iter.Seq[[]byte], changes func() ([][]byte, error)) error {
-	next := recordFile{dir: r.dir, name: r.name, complete: true}
+func (r *recordFile) rewrite(version int, size int64, all iter.Seq[[]byte], changes func() ([][]byte, error)) error {
+	next := recordFile{dir: r.dir, name: r.name, newest: r.newest, version: version, complete: true}
 	err := r.dir.create(r.name, size, func(file File) error {
 		if err := next.writeBase(file, all, changes); err != nil {
 			return err
@@ -248,7 +251,7 @@ func (r *recordFile) rewrite(size int64, all iter.Seq[[]byte], changes func() ([
 // those that changes has returned after each part, and the frame that ends the
 // base.
 func (r *recordFile) writeBase(file File, all iter.Seq[[]byte], changes func() ([][]byte, error)) error {
-	head, later := header(), [][]byte(nil)
+	head, later := header(r.version), [][]byte(nil)
 	for records := range parts(all) {
 		r.base.add(records...)
 		before := r.size

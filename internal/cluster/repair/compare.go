@@ -44,7 +44,7 @@ func (local *Copy) LacksData() bool { return local.State != format.Complete }
 
 // Describe returns what other members learn about the copy first.
 func (local *Copy) Describe() format.Digest {
-	d := format.Digest{Space: local.Ref, State: local.shownState(), Sum: local.Digest(), Forgotten: local.Forgotten()}
+	d := format.Digest{Space: local.Ref, State: local.shownState(), Sum: local.Digest(), Forgotten: local.Forgotten(), Floor: local.Floor()}
 	if d.HasHistory() {
 		d.Began = local.Began
 	}
@@ -153,7 +153,7 @@ func (c *Comparer) ReceiveBuckets(local *Copy, msg *format.Message) Result {
 	if !c.MayWork() {
 		return Result{Overloaded: true}
 	}
-	differ := entries.Selection{Bits: bits.TrailingZeros(uint(len(msg.Buckets))), Selected: make([]bool, len(msg.Buckets))}
+	differ := entries.Selection{Bits: msg.BucketBits(), Selected: make([]bool, len(msg.Buckets))}
 	for i, digest := range local.Digests(differ.Bits) {
 		differ.Selected[i] = digest != msg.Buckets[i]
 	}

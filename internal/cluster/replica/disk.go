@@ -46,6 +46,9 @@ type Unsaved struct {
 	// Incomplete is true if changes are missing, because Unsaved was not called
 	// for a long time. All must then replace the records.
 	Incomplete bool
+	// NeedsFloors is true while a release that ignores floors must not use the records:
+	// an absent voter would bring deleted keys back.
+	NeedsFloors bool
 }
 
 // noteName records that a space has got its name.
@@ -118,6 +121,8 @@ func (m *Member) Unsaved(t Time) Unsaved {
 	m.begin(t)
 	j := &m.toSave
 	u := j.next
+	u.NeedsFloors = m.floors.hasLeftOut
+	var afterOrigin [][]byte
 	for _, sp := range j.spaces {
 		changes := format.MapChanges{Space: sp.ID, Current: m.current(sp)}
 		for _, key := range slices.Sorted(maps.Keys(sp.unsaved)) {
@@ -127,12 +132,17 @@ func (m *Member) Unsaved(t Time) Unsaved {
 				changes.Removed = append(changes.Removed, key)
 			}
 		}
+		if len(changes.Removed) > 0 && sp.Floor().UpTo != 0 && u.Discarded == nil { // a torn write must not lose a tombstone and its floor
+			removals := format.MapChanges{Space: sp.ID, Current: changes.Current, Removed: changes.Removed}
+			afterOrigin, changes.Removed = slices.AppendSeq(afterOrigin, m.recorder().Map(removals)), nil
+		}
 		if len(sp.unsaved) > 0 || !sp.isBlank() {
 			u.Records = slices.AppendSeq(u.Records, m.recorder().Map(changes))
 		}
 		sp.unsaved = nil
 	}
 	u.Records = append(u.Records, m.appendChangedRetention(m.originRecord(j.spaces)))
+	u.Records = append(u.Records, afterOrigin...)
 	if u.Discarded != nil { // without an origin, they are not outdated again
 		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil, format.Annotation{}))
 	}
@@ -272,7 +282,7 @@ func (m *Member) originRecord(written []*Space) []byte {
 	}
 	var digests []format.Digest
 	for _, sp := range written {
-		digests = append(digests, format.Digest{Space: sp.Ref, Forgotten: sp.Forgotten(), Began: sp.Began})
+		digests = append(digests, format.Digest{Space: sp.Ref, Forgotten: sp.Forgotten(), Began: sp.Began, Floor: sp.Floor()})
 	}
 	return m.recorder().Origin(m.absence.age(m.now), cutOff, digests, m.toSave.annotation)
 }

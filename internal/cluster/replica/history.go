@@ -35,9 +35,10 @@ func (m *Member) beginHistory(sp *Space) {
 }
 
 // noteFounding is called when a map becomes complete. If the cluster has begun with this
-// process, no history is older, and the digests need not say when this one began.
+// process, no history is older, and the digests need not say when this one began. A map
+// with voters says it nevertheless, so that its floor spares an earlier cluster's values.
 func (m *Member) noteFounding(sp *Space) {
-	if m.phase < running && !m.Store.Restored && m.absence.atStart.Total < answerTimeout && sp.Began != 0 {
+	if m.phase < running && !m.Store.Restored && m.absence.atStart.Total < answerTimeout && sp.Began != 0 && len(sp.voters) == 0 {
 		sp.Began = 0
 		m.noteUnsavedSpace(sp)
 	}

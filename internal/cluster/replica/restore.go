@@ -20,6 +20,7 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 		}
 	}
 	m.Store.Restored, m.toSave.uptime = r.Maps != nil, r.Running-m.now
+	m.floors.hasLeftOut = r.NeedsFloors
 	m.restoreAge(r)
 	if r.Self != m.Self {
 		m.formerName = r.Self
@@ -89,6 +90,7 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 	sp.shared = from.Current < format.NeverShared
 	sp.RestoreForgotten(forgotten)
 	sp.Began = r.Began[id]
+	sp.SetFloor(r.Floors[id])
 	if contact := m.absence.atStart.Contact; from.Current == 0 && contact > 0 || contact-from.Current > m.TombstoneTTL {
 		sp.State = format.Outdated
 	}

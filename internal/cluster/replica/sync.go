@@ -83,7 +83,7 @@ func (m *Member) Deliver(t Time, to string) *Ticket {
 
 // MapsDigest returns a digest of the maps that another member may have as well.
 // If that one returns the same for this member, neither needs Deliver.
-func (m *Member) MapsDigest(with string) uint64 { return m.summarize(m.mapsSharedWith(with)) }
+func (m *Member) MapsDigest(with string) uint64 { return m.summarizeFor(with, m.mapsSharedWith(with)) }
 
 // SharesMaps reports whether another member may have a map of this one.
 func (m *Member) SharesMaps(with string) bool { return len(m.mapsSharedWith(with)) > 0 }
