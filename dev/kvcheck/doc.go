@@ -3,7 +3,7 @@
 // for an order that explains their results. The faults hit processes and links
 // (faults_test.go), disks (disks_test.go), and tombstones (absence_test.go).
 //
-// A history has three voters, perhaps two more owners, and a client. Its seed chooses
+// A history has three voters, and one or three clients. Its seed chooses
 // the faults, the clocks' errors, and which members have a data directory. A seed does
 // not repeat the order of goroutines, so add -count=100 to repeat a failure.
 //

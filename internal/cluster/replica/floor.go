@@ -23,6 +23,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/handover"
+	"github.com/memberlist/memberlist/internal/cluster/majority"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 )
 
@@ -175,7 +176,7 @@ func (m *Member) hasIntactMajority(sp *Space, r *raise) bool {
 			intact++
 		}
 	}
-	return intact > len(sp.voters)/2
+	return majority.Voters(sp.voters).Suffice(intact)
 }
 
 func (m *Member) setBusy(sp *Space) {
