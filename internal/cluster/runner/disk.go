@@ -138,5 +138,8 @@ func (s *Shards) FailingDisks() []string {
 	return s.voters.filter(s.host.View(), func(o Offer) bool { return o.Disk == diskFails })
 }
 
+// AbsentVoters returns the voters that are no members with these shards.
+func (s *Shards) AbsentVoters() []string { return s.voters.absent(s.host.View()) }
+
 // FailingDisks is like Shards.FailingDisks.
 func (l Lease) FailingDisks() []string { return l.job.run.shards.FailingDisks() }
