@@ -149,3 +149,16 @@ func TestDelayOfEachDemand(t *testing.T) {
 		}
 	}
 }
+
+// A busy process, or one with coarse timers, wakes up late.
+func TestBacklogKeepsRaisedRateWhenWokenLate(t *testing.T) {
+	const rate, late = 10 * defaultRate, 20 * ms
+	p, size := newPacer(interval, rate), volume{packets: 4, bytes: 4 * 1400}
+	bytes := 0
+	for at := time.Duration(0); at < time.Second; at += late {
+		bytes += len(paced(p, at, at+1, size, true)) * size.bytes
+	}
+	if bytes < rate {
+		t.Errorf("%d bytes in a second, want at least %d", bytes, rate)
+	}
+}

@@ -78,3 +78,11 @@ func TestCarriersKeepAStateEndless(t *testing.T) {
 		t.Errorf("the kind is %d", n.app.kind())
 	}
 }
+
+func TestSuccessorGetsNoCopyOfRetransmission(t *testing.T) {
+	n := newTestNode(t, 5, queueOf(4, "a").get, noGossip)
+	n.ring = []swim.Target{member(9)}
+	n.piggyback(carrier{n.network, 1})
+	n.piggyback(carrier{n.network, 2})
+	n.wantSent("1:ping,a", "9:a", "2:ping,a")
+}

@@ -335,3 +335,18 @@ func BenchmarkLongResult(b *testing.B) {
 		})
 	}
 }
+
+// The application calls its second queue only when the first one is empty. Both
+// have existed from the start, so they wake the node.
+func TestQueueBehindAnotherOneNeedsNoPolls(t *testing.T) {
+	first, second := queueOf(1, "a"), queueOf(1, "b")
+	n := newTestNode(t, 5, func(overhead, limit int) [][]byte {
+		if msgs := first.get(overhead, limit); len(msgs) > 0 {
+			return msgs
+		}
+		return second.get(overhead, limit)
+	})
+	if packets := n.run(time.Second, false); packets != 2 || n.app.kind() != queued {
+		t.Errorf("%d packets, and the kind is %d", packets, n.app.kind())
+	}
+}

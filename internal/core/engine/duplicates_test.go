@@ -78,3 +78,18 @@ func TestLastingOverloadWithDuplicates(t *testing.T) {
 		})
 	}
 }
+
+// An Inbox may stay behind for days.
+func TestHashesOfHandledMessagesAreRemoved(t *testing.T) {
+	const depth = 100
+	b := newInbox(depth, func(_, _ string) {}, func(Backlog) {})
+	for i := range 10 * depth {
+		b.Put(b.Reserve(), [][]byte{[]byte(strconv.Itoa(i))})
+		if i > depth && i%2 == 0 {
+			b.nextMessages()
+		}
+	}
+	if got := len(b.waiting); got == 0 || got > depth {
+		t.Errorf("it has %d hashes for at most %d messages", got, depth)
+	}
+}

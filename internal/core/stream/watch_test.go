@@ -96,3 +96,14 @@ func TestNodeWithoutWatchesAwaitsNone(t *testing.T) {
 		}
 	})
 }
+
+func TestDeclinedWatchIsClosed(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		m := env.Create("m", func(c *Config) { c.DisableFastCrashDetection = true })
+		conn, agreed := openWatch(t, env.FakeNode("s"), m)
+		conn.SetDeadline(time.Now().Add(time.Second))
+		if rest, err := io.ReadAll(conn); agreed || err != nil || len(rest) > 0 {
+			t.Errorf("agreed: %v; the stream ends with %v, %v", agreed, rest, err)
+		}
+	})
+}

@@ -196,3 +196,23 @@ func TestWindowLosesNoUnits(t *testing.T) {
 		}
 	})
 }
+
+// The receiver has no memory for both, however few messages are in flight.
+func TestLongMessagesTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, begun := NewServer(Options{Tasks: task.NewGroup()}), time.Now()
+		long := &outgoing{body: make([]byte, maxSendingBytes/2+1)}
+		var calls sync.WaitGroup
+		for range 2 {
+			calls.Go(func() {
+				s.withinWindow(t.Context(), long, begun.Add(time.Minute), func() error {
+					time.Sleep(time.Second)
+					return nil
+				})
+			})
+		}
+		if calls.Wait(); time.Since(begun) != 2*time.Second {
+			t.Errorf("two sends of a second take %v", time.Since(begun))
+		}
+	})
+}

@@ -234,3 +234,14 @@ func TestTimeDoesNotGoBack(t *testing.T) {
 	m.Tick(time.Time{})
 	m.Tick(time.Unix(1<<62, 0))
 }
+
+// Rejoin may be the first input for a long time.
+func TestRejoinDatesTheMembership(t *testing.T) {
+	m := newTestMachine(t)
+	m.Leave(m.now, nil, nil)
+	m.advance(time.Hour)
+	m.Rejoin(m.now)
+	if since := m.Self().Since; !since.Equal(m.now) {
+		t.Errorf("this node is alive since %v, want %v", since, m.now)
+	}
+}

@@ -167,3 +167,18 @@ func (r *testRing) wantDead(names ...string) {
 		r.Fatalf("declared dead: %v, want %v; the ring is %v", dead, want, r.names)
 	}
 }
+
+// A search visits all members, and in a large cluster some member always changes.
+func TestDistantMemberCausesNoSearchForNeighbors(t *testing.T) {
+	r := newTestRing(t, numNeighbors+2, 0)
+	for _, c := range []struct {
+		place int
+		want  bool
+	}{{numNeighbors, false}, {numNeighbors - 1, true}} {
+		name := r.names[c.place]
+		r.Dead(r.now, &wire.Dead{Incarnation: 1, Node: name, From: name})
+		if r.watches.outdated != c.want {
+			t.Errorf("member %d on the ring leaves; a search follows: %v", c.place, r.watches.outdated)
+		}
+	}
+}

@@ -136,3 +136,16 @@ func TestUpdateEndsWithoutReceiversOverTCP(t *testing.T) {
 		t.Error("the caller still waits")
 	}
 }
+
+func TestOldFalseAlarmDelaysNoDeathOverTCP(t *testing.T) {
+	m := newTCPMachine(t, "b", "c", "d", "e")
+	m.suspect("b", 1)
+	m.Alive(m.now, aliveOf("b", 2, 2))
+	m.run(alarmTime-time.Second, m.carryOut)
+	m.silent = []string{"b"}
+	m.suspect("b", 2)
+	m.run(10*time.Second, m.carryOut)
+	if got := m.state("b"); got != "dead" {
+		t.Errorf("b is %s", got)
+	}
+}

@@ -400,3 +400,20 @@ func TestPauseAfterRefusalGrows(t *testing.T) {
 		}
 	}
 }
+
+// A seed that lists a member as failed may have heard the same forged claims.
+func TestOnlyLivingMemberOfJoinReplyIsNotForged(t *testing.T) {
+	pingsAfter := func(listedAs State) int {
+		m := newTestMachine(t, func(p *Params) { p.GossipInterval, p.PushPullInterval = 0, 0 })
+		m.Alive(m.now, aliveOf("b", 2, 1))
+		rows := tableOf("b").Rows
+		rows[0].State = int(listedAs)
+		m.MergeJoinReply(m.now, addrOf(3), rows, true)
+		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "x"})
+		m.countPings(fullPaceTime)
+		return m.countPings(10 * time.Minute)["b"]
+	}
+	if alive, dead := pingsAfter(Alive), pingsAfter(Dead); dead > alive/4 {
+		t.Errorf("%d pings of a member that was listed as alive, and %d if as dead", alive, dead)
+	}
+}
