@@ -118,7 +118,7 @@ var allowedImports = map[string][]string{
 	"cluster/peers":    {"cluster/format"},
 	"cluster/handover": {"util/hashing", "cluster/entries", "cluster/format", "cluster/majority", "cluster/peers", "cluster/repair"},
 	"cluster/eviction": {"cluster/entries", "cluster/format"},
-	"cluster/replica":  {"core/gossip", "util/hashing", "cluster/entries", "cluster/eviction", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
+	"cluster/replica":  {"core/gossip", "util/hashing", "cluster/entries", "cluster/eviction", "cluster/format", "cluster/handover", "cluster/majority", "cluster/peers", "cluster/repair", "cluster/spread"},
 	"cluster/shards":   {"util/hashing", "cluster/field", "cluster/majority", "cluster/owners"},
 	"cluster/runner":   {"core/diagnose", "util/logging", "cluster/field", "cluster/majority", "cluster/owners", "cluster/rpc", "cluster/shards", "util/task", "util/text", "core/wire"},
 	"core/join":        {"util/address", "util/errno", "core/readiness", "util/task", "util/text"},
