@@ -20,7 +20,7 @@ import (
 // judges are package json and reflect.DeepEqual, so the values have nothing that only
 // these tell from its copy: no locks, caches, empty slices or zones.
 func TestAcceptedValueComesBackEqual(t *testing.T) {
-	g, accepted, runs := generator{longtest.Rand(t)}, 0, longtest.Pick(3000, 50_000)
+	g, accepted, runs := generator{longtest.Rand(t)}, 0, longtest.Runs(3000, 50_000)
 	for range runs {
 		v := g.value(3)
 		holder := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "Value", Type: v.Type()}}))
@@ -91,7 +91,7 @@ func (g generator) value(depth int) reflect.Value {
 // type writes it.
 func TestIntegersInInterfaces(t *testing.T) {
 	r := longtest.Rand(t)
-	for range longtest.Pick(2000, 50_000) {
+	for range longtest.Runs(2000, 50_000) {
 		n := r.Int64() >> r.IntN(20) << r.IntN(12)
 		_, accuracy := new(big.Float).SetInt64(n).Float64()
 		digits := strconv.FormatInt(n, 10)

@@ -64,7 +64,7 @@ func TestScanIsSnapshot(t *testing.T) {
 	s, m := newStore(t)
 	s.MaxBytes = 1 << 30
 	c := changingMap{s, m, longtest.Rand(t)}
-	for round := range longtest.Pick(12, 200) {
+	for round := range longtest.Runs(12, 200) {
 		c.change(changingKeys)
 		prefix := []string{"", "", "1", "10", "x"}[c.random.IntN(5)]
 		limit := []int{math.MaxInt, 0, 7, 700}[c.random.IntN(4)]

@@ -98,7 +98,7 @@ func TestMovesWhenMemberLeaves(t *testing.T) {
 	}{{8, 8, 3}, {12, 3, 1.5}, {256, 10, 1.7}, {1024, 50, 3}, {4096, 200, 4}} {
 		for method, limit := range map[Method]float64{Rendezvous: 1, Even: tc.limit} {
 			moves, lost := 0, 0
-			for salt := range longtest.Pick[uint64](10, 100) {
+			for salt := range longtest.Runs[uint64](10, 100) {
 				members := memberNames(tc.members)
 				before := new(Assignment).next(members, tc.count, method, salt<<32)
 				after := before.next(members[1:], tc.count, method, salt<<32)

@@ -211,7 +211,7 @@ func TestUpdateAfterForgedJumps(t *testing.T) {
 func TestUpdateDespiteForgedMembers(t *testing.T) {
 	for _, c := range []struct{ nodes, forged int }{{5, 40}, {5, 200}, {longtest.Pick(20, 50), 500}} {
 		t.Run(fmt.Sprintf("%d nodes, %d forged", c.nodes, c.forged), func(t *testing.T) {
-			longest := make([]time.Duration, samples(1, 3))
+			longest := make([]time.Duration, seeds(1, 3))
 			for i := range longest {
 				s := New(Options{Seed: uint64(i + 1), Settings: LAN(), Network: lan()})
 				s.Bootstrap(c.nodes, time.Second)

@@ -81,7 +81,7 @@ func checkTimesToKnow(t *testing.T, timeout time.Duration, end func(*Node), fail
 				longtest.Require(t)
 			}
 			var times []time.Duration
-			for seed := range uint64(max(1, min(samples(5, 21), longtest.Pick(300, 1000)/f.size))) {
+			for seed := range uint64(max(1, min(seeds(5, 21), longtest.Pick(300, 1000)/f.size))) {
 				c := newHostCluster(t, seed, f.size, timeout)
 				for _, n := range c.members[:f.victims] {
 					end(n)

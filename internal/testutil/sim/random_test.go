@@ -22,10 +22,6 @@ var (
 // that of longtest.Runs.
 func seeds(brief, all int) int { return cmp.Or(*numSeeds, longtest.Runs(brief, all)) }
 
-// samples is like seeds, for a test whose limit applies to the median of its runs.
-// Each long run has all of them.
-func samples(brief, long int) int { return cmp.Or(*numSeeds, longtest.Pick(brief, long)) }
-
 // TestRandomRuns runs random clusters with faults, and checks the invariants.
 // See RandomRun.
 func TestRandomRuns(t *testing.T) {
