@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 var onDisk = cluster.Options{Dir: "/node"}
@@ -134,5 +136,26 @@ func TestFirstMemberConfirmsAfterAllHaveStopped(t *testing.T) {
 		want(t, m.Put("k", 1), nil)
 		want(t, a.Sync(t.Context()), nil)
 		want(t, a.Close(), nil)
+	})
+}
+
+// A sidecar refuses connections like a host without a process.
+func TestRestartBehindSidecarConfirmsNothing(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		open := func(name string) (*cluster.Node, *cluster.Map[int]) {
+			node := f.node(name, cluster.Options{Dir: onDisk.Dir, Seeds: discover.Static(f.Addr("a"))})
+			return node, cluster.OpenMap[int](node, "m")
+		}
+		a, _ := open("a")
+		b, _ := open("b")
+		f.start(a, b)
+		time.Sleep(time.Second)
+		want(t, a.Close(), nil)
+		time.Sleep(time.Minute)
+		f.SetAll(memberlisttest.Conditions{Refuse: 1})
+		a, m := open("a")
+		f.start(a)
+		want(t, m.Put("k", 1), nil)
+		want(t, a.Sync(t.Context()), cluster.ErrNotConfirmed)
 	})
 }
