@@ -48,7 +48,7 @@ func TestDirRemembersStart(t *testing.T) {
 func TestRecordFitsIntoJournal(t *testing.T) {
 	r := dirRecord{Shards: make(map[string]succession.Standing)}
 	for _, name := range []string{"a", "b"} {
-		r.Shards[name] = succession.Standing{Needs: 1, From: slices.Repeat([]succession.Keeper{{Name: strings.Repeat("n", 255)}}, 2000)}
+		r.Shards[name] = succession.Standing{Needs: 1, From: slices.Repeat([]succession.Identity{{Name: strings.Repeat("n", 255)}}, 2000)}
 	}
 	var stored dirRecord
 	encoded := r.encode()

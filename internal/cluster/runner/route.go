@@ -54,9 +54,9 @@ type placement interface {
 	// Owner returns the member to which a key is assigned, or nil. It takes no
 	// lock.
 	Owner(key string) *Member
-	// keeper returns the member that keeps running a shard whose move to this
+	// formerOwner returns the member that keeps running a shard whose move to this
 	// member is held up, or nil.
-	keeper(shard int) *Member
+	formerOwner(shard int) *Member
 	// quorumObstacle says why the voters keep a shard from running on its owner, which
 	// may be "". It returns "" if they do not seem to.
 	quorumObstacle(owner string) string
@@ -296,7 +296,7 @@ func (r *router) redirection(ctx context.Context, key string, isHeldUp bool) *Me
 	case owner == nil || owner.Name != r.self:
 		return owner
 	case isHeldUp:
-		return r.local.keeper(r.index(key))
+		return r.local.formerOwner(r.index(key))
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func newRouteTest(t *testing.T) *routeTest {
 
 func (*routeTest) refresh()                     {}
 func (*routeTest) quorumObstacle(string) string { return "" }
-func (*routeTest) keeper(int) *Member           { return nil }
+func (*routeTest) formerOwner(int) *Member      { return nil }
 func (r *routeTest) Owner(string) *Member       { return r.node.View().find("owner") }
 
 func (r *routeTest) answer(ctx context.Context, member, query string, _ []byte) ([]byte, error) {

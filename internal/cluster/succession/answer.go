@@ -16,7 +16,7 @@ func (m *Machine) Asked(from string, r Request) (Answer, *Fetch) {
 	case r.IsOfClose():
 		return Answer{Drains: m.drains}, m.hearOfClose(*caller, r)
 	case m.phase < closing && (caller.IsOpen || m.state.IsLive): // a program that has dropped the shards makes nobody wait
-		m.state.Hear(caller.Keeper, r.Report)
+		m.state.Hear(caller.Identity, r.Report)
 	}
 	return Answer{}, nil
 }
@@ -24,9 +24,9 @@ func (m *Machine) Asked(from string, r Request) (Answer, *Fetch) {
 // hearOfClose returns the fetch that this member needs of one that closes, or nil.
 func (m *Machine) hearOfClose(closer Member, r Request) *Fetch {
 	if !m.drains && m.phase < closing {
-		r.Report = m.state.HearOfClose(closer.Keeper, r.Report, r.Next)
+		r.Report = m.state.HearOfClose(closer.Identity, r.Report, r.Next)
 	}
-	if m.state.Wants(closer.Keeper, r.Report) || m.drains && m.state.Self.Dir != 0 && m.lacksLastWrites(closer, r.Report) {
+	if m.state.Wants(closer.Identity, r.Report) || m.drains && m.state.Self.Dir != 0 && m.lacksLastWrites(closer, r.Report) {
 		return new(m.newFetch(toAnswer, closer, r.Report, Never))
 	}
 	m.noteFinal(closer.Process)

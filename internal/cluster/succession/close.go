@@ -132,12 +132,12 @@ func (m *Machine) surveyAnswered(process uint64, a Answer) {
 	s, o := &m.survey, m.survey.byProcess[process]
 	o.answer, o.HasOffered = a, o.HasOffered || a.Report.Runs
 	if !m.state.IsLive {
-		m.state.Hear(o.Keeper, a.Report)
+		m.state.Hear(o.Identity, a.Report)
 	}
 	switch {
 	case a.Drains && a.Writes:
 		s.note(o, hasMore, true)
-	case a.Drains && m.state.Self.Dir != 0 && (m.state.Wants(o.Keeper, a.Report) || m.lacksLastWrites(o.Member, a.Report)):
+	case a.Drains && m.state.Self.Dir != 0 && (m.state.Wants(o.Identity, a.Report) || m.lacksLastWrites(o.Member, a.Report)):
 		m.out.Fetches = append(m.out.Fetches, m.newFetch(toClose, o.Member, a.Report, s.deadline))
 	case a.Drains:
 		s.note(o, ends, a.Fetches)
@@ -199,7 +199,7 @@ func AreOutvoted(voters majority.Voters, stays func(string) bool) bool {
 // endSurvey notes the successors that may get newer state than this member has.
 func (m *Machine) endSurvey() {
 	s := &m.survey
-	var keepers []Keeper
+	var ids []Identity
 	var generation uint64
 	if m.state.IsLive {
 		generation = s.next
@@ -207,14 +207,14 @@ func (m *Machine) endSurvey() {
 	continues := s.isAny(goesOn) || s.isAny(catchesUp)
 	for _, o := range s.successors {
 		if (o.outlook == hasMore || continues && o.outlook.stays()) && m.keepsState(o) {
-			keepers = append(keepers, o.Keeper)
+			ids = append(ids, o.Identity)
 		}
 		if o.outlook.stays() {
 			generation = max(generation, o.answer.Report.Has)
 		}
 	}
 	if generation > 0 || !m.AwaitsSeeds() { // otherwise the note would invent a generation, and so end the wait
-		m.state.LeaveTo(keepers, generation)
+		m.state.LeaveTo(ids, generation)
 	}
 	m.phase = closed
 }

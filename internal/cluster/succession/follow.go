@@ -132,12 +132,12 @@ func (m *Machine) withRunner(members []Member) []Member {
 func (m *Machine) takeReports() {
 	f := &m.follower
 	for _, r := range f.reports {
-		m.state.Hear(r.from.Keeper, r.Report)
+		m.state.Hear(r.from.Identity, r.Report)
 	}
 	var best *heard
 	for _, r := range f.reports {
 		switch {
-		case !m.state.Wants(r.from.Keeper, r.Report):
+		case !m.state.Wants(r.from.Identity, r.Report):
 			f.hasProgressed = f.hasProgressed || !m.hasConsulted(r.from)
 			f.consulted[r.from.Name] = m.visitOf(r.from)
 		case best == nil || !best.IsLive && (r.IsLive || r.Has > best.Has):

@@ -32,7 +32,7 @@ type Maps interface {
 
 // Member is what a living member announces about itself and the shards.
 type Member struct {
-	Keeper
+	Identity
 	Process    uint64 // random; another one after a restart
 	IsStarting bool
 	Drains     bool
@@ -122,7 +122,7 @@ type Machine struct {
 
 // New returns the machine of a member without a data directory.
 func New(opts Options) *Machine {
-	return &Machine{opts: opts, state: state{Self: Keeper{Name: opts.Self}}, follower: follower{consulted: make(map[string]visit)}}
+	return &Machine{opts: opts, state: state{Self: Identity{Name: opts.Self}}, follower: follower{consulted: make(map[string]visit)}}
 }
 
 // Restore gives the machine the ID of a data directory, and the standing in it.
@@ -193,7 +193,7 @@ func (m *Machine) Unanswered(ask Ask, isGone bool) {
 // Fetched records the end of a Fetch, and whether all entries have arrived.
 func (m *Machine) Fetched(f Fetch, isComplete bool) {
 	if isComplete && (m.phase < closing || f.purpose == toClose) {
-		m.state.Fetched(f.From.Keeper, f.report, f.needed)
+		m.state.Fetched(f.From.Identity, f.report, f.needed)
 		m.follower.source = ""
 	}
 	switch {

@@ -8,7 +8,7 @@ import (
 // Members of the last release read these fields, and data directories have them.
 func TestFormatIsStable(t *testing.T) {
 	const standing = `"has":1,"needs":2,"runs":true,"from":[{"name":"a","dir":3}],"removed":["a"]`
-	r := Report{Has: 1, Needs: 2, Runs: true, From: []Keeper{{"a", 3}}, Removed: []string{"a"}, IsLive: true, HasAllMaps: true}
+	r := Report{Has: 1, Needs: 2, Runs: true, From: []Identity{{"a", 3}}, Removed: []string{"a"}, IsLive: true, HasAllMaps: true}
 	for want, value := range map[string]any{
 		`{` + standing + `}`: r.Standing,
 		`{"shards":"s","process":5,"report":{` + standing + `,"live":true,"all":true},"next":4}`: Request{"s", 5, r, 4},

@@ -2,15 +2,15 @@ package succession
 
 import "slices"
 
-// Keeper identifies a member with a data directory.
-type Keeper struct {
+// Identity identifies a member with a data directory.
+type Identity struct {
 	Name string `json:"name"`
 	Dir  uint64 `json:"dir,omitempty"` // the directory's random ID; 0 if there is none, or it is unknown
 }
 
-// Matches reports whether two keepers are the same member, which may have returned
+// Matches reports whether two identities are the same member, which may have returned
 // with another name or with another directory.
-func (k Keeper) Matches(other Keeper) bool {
+func (k Identity) Matches(other Identity) bool {
 	return k.Name == other.Name || k.Dir != 0 && k.Dir == other.Dir
 }
 
@@ -22,8 +22,8 @@ type Standing struct {
 	Runs  bool   `json:"runs,omitempty"`  // it has offered to run the shards, also in an earlier process
 
 	// These are empty unless it waits.
-	From    []Keeper `json:"from,omitempty"`    // the members that may have generation Needs
-	Removed []string `json:"removed,omitempty"` // the names in From whose state is given up
+	From    []Identity `json:"from,omitempty"`    // the members that may have generation Needs
+	Removed []string   `json:"removed,omitempty"` // the names in From whose state is given up
 }
 
 // Waits reports whether the member lacks a generation.
@@ -46,24 +46,24 @@ type Report struct {
 // state is a standing, and what only the present process knows about it.
 type state struct {
 	Standing
-	Self   Keeper
+	Self   Identity
 	IsLive bool
 
-	fetched []Keeper // since Needs has last grown
+	fetched []Identity // since Needs has last grown
 }
 
 // Missing returns the members of From that are neither fetched from nor removed.
-func (s *state) Missing() []Keeper {
-	return slices.DeleteFunc(slices.Clone(s.From), func(k Keeper) bool {
+func (s *state) Missing() []Identity {
+	return slices.DeleteFunc(slices.Clone(s.From), func(k Identity) bool {
 		return k.Matches(s.Self) || slices.ContainsFunc(s.fetched, k.Matches) || slices.Contains(s.Removed, k.Name)
 	})
 }
 
 // Hear takes in what another member has and needs.
-func (s *state) Hear(from Keeper, r Report) {
-	keepers := r.From
+func (s *state) Hear(from Identity, r Report) {
+	ids := r.From
 	if from.Dir != 0 && r.Has > s.Has {
-		keepers = union(keepers, []Keeper{from})
+		ids = union(ids, []Identity{from})
 	}
 	// The newer note replaces the older one, unless it names that note's member. That
 	// one may have closed later without having heard of the newer number.
@@ -72,14 +72,14 @@ func (s *state) Hear(from Keeper, r Report) {
 	case s.IsLive:
 		s.raise(r.Needs)
 	case !s.mayTake(r) && s.Needs == 0: // it has no part in the state
-	case r.Needs <= s.Has || r.Needs < s.Needs && !isNamed || len(keepers) == 0:
+	case r.Needs <= s.Has || r.Needs < s.Needs && !isNamed || len(ids) == 0:
 	case r.Needs > s.Needs && !namesThis:
-		s.Needs, s.From, s.Removed, s.fetched = r.Needs, keepers, r.Removed, nil
+		s.Needs, s.From, s.Removed, s.fetched = r.Needs, ids, r.Removed, nil
 	default:
 		if r.Needs > s.Needs {
 			s.Needs, s.Removed, s.fetched = r.Needs, nil, nil
 		}
-		s.From = union(s.From, keepers)
+		s.From = union(s.From, ids)
 		s.Removed = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Removed, r.Removed))))
 	}
 	s.conclude()
@@ -88,7 +88,7 @@ func (s *state) Hear(from Keeper, r Report) {
 // HearOfClose is Hear for a member that closes while this one stays. next is that
 // member's result of Next. It returns the report that stands for the closing
 // member's final state.
-func (s *state) HearOfClose(from Keeper, r Report, next uint64) Report {
+func (s *state) HearOfClose(from Identity, r Report, next uint64) Report {
 	switch {
 	case s.IsLive:
 		s.raise(next)
@@ -102,19 +102,19 @@ func (s *state) HearOfClose(from Keeper, r Report, next uint64) Report {
 }
 
 // Wants reports whether this member should fetch from one that it has heard.
-func (s *state) Wants(from Keeper, r Report) bool {
+func (s *state) Wants(from Identity, r Report) bool {
 	isNamed := slices.ContainsFunc(s.Missing(), from.Matches)
 	return !s.IsLive && s.mayTake(r) && (r.Has > s.Has || r.IsLive && s.Runs || isNamed)
 }
 
 // Fetched records that this member has all entries of another one. The fetch has
 // begun after the report, when this member needed the given generation.
-func (s *state) Fetched(from Keeper, r Report, needed uint64) {
+func (s *state) Fetched(from Identity, r Report, needed uint64) {
 	if !s.mayTake(r) {
 		return
 	}
 	if needed == s.Needs {
-		s.fetched = union(s.fetched, []Keeper{from})
+		s.fetched = union(s.fetched, []Identity{from})
 	}
 	s.raise(r.Has)
 	if r.IsLive && s.Runs {
@@ -126,7 +126,7 @@ func (s *state) Fetched(from Keeper, r Report, needed uint64) {
 
 // Remove gives up a member's state. It reports whether this member has waited for it.
 func (s *state) Remove(name string) bool {
-	if !slices.ContainsFunc(s.Missing(), func(k Keeper) bool { return k.Name == name }) {
+	if !slices.ContainsFunc(s.Missing(), func(k Identity) bool { return k.Name == name }) {
 		return false
 	}
 	s.Removed = append(slices.Clip(s.Removed), name)
@@ -149,11 +149,11 @@ func (s *state) Next(wall uint64) uint64 { return max(s.Needs+1, wall) }
 
 // LeaveTo records that this member closes while the shards go on, and that some
 // members keep their state. generation is the highest that these have.
-func (s *state) LeaveTo(keepers []Keeper, generation uint64) {
-	if len(keepers) > 0 {
-		s.Needs, s.From, s.IsLive = max(s.Needs, s.Has+1, generation), union(s.From, keepers), false
+func (s *state) LeaveTo(ids []Identity, generation uint64) {
+	if len(ids) > 0 {
+		s.Needs, s.From, s.IsLive = max(s.Needs, s.Has+1, generation), union(s.From, ids), false
 		s.Removed = slices.DeleteFunc(slices.Clone(s.Removed), func(name string) bool {
-			return slices.ContainsFunc(keepers, Keeper{Name: name}.Matches)
+			return slices.ContainsFunc(ids, Identity{Name: name}.Matches)
 		})
 	}
 }
@@ -176,11 +176,11 @@ func (s *state) conclude() {
 	}
 }
 
-// union returns the keepers of a, followed by those that only b has.
-func union(a, b []Keeper) []Keeper {
+// union returns the identities of a, followed by those that only b has.
+func union(a, b []Identity) []Identity {
 	all := slices.Clip(a)
 	for _, k := range b {
-		isSame := func(other Keeper) bool { return k == other || k.Dir != 0 && k.Dir == other.Dir }
+		isSame := func(other Identity) bool { return k == other || k.Dir != 0 && k.Dir == other.Dir }
 		if !slices.ContainsFunc(all, isSame) {
 			all = append(all, k)
 		}
@@ -188,9 +188,9 @@ func union(a, b []Keeper) []Keeper {
 	return all
 }
 
-// namesOf returns the different names of some keepers, sorted.
-func namesOf(keepers []Keeper) (names []string) {
-	for _, k := range keepers {
+// namesOf returns the different names of some members, sorted.
+func namesOf(ids []Identity) (names []string) {
+	for _, k := range ids {
 		names = append(names, k.Name)
 	}
 	slices.Sort(names)

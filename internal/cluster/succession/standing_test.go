@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-func keeper(name string) Keeper { return Keeper{name, uint64(name[0])} }
+func id(name string) Identity { return Identity{name, uint64(name[0])} }
 
 // waiting returns a process that runs shards, and needs a generation from some members.
 func waiting(name string, has, needs uint64, from ...string) *state {
-	s := &state{Self: keeper(name), Has: has, Needs: needs, Runs: true}
+	s := &state{Self: id(name), Has: has, Needs: needs, Runs: true}
 	for _, other := range from {
-		s.From = append(s.From, keeper(other))
+		s.From = append(s.From, id(other))
 	}
 	return s
 }
@@ -81,22 +81,22 @@ func TestRemovedMemberDoesNotEndLaterWait(t *testing.T) {
 		t.Error("Remove does not say whether the member was awaited")
 	}
 	a.NoteStart()
-	a.LeaveTo([]Keeper{keeper("b")}, a.Next(100))
+	a.LeaveTo([]Identity{id("b")}, a.Next(100))
 	a.consult(c)
 	wantMissing(t, a, "b")
 }
 
 func TestMemberWithoutShardsNeedsAllMaps(t *testing.T) {
-	s, source := &state{Self: keeper("g")}, Report{Has: 5, Needs: 5, IsLive: true}
-	if s.Hear(keeper("a"), source); s.Needs != 0 || s.Wants(keeper("a"), source) {
+	s, source := &state{Self: id("g")}, Report{Has: 5, Needs: 5, IsLive: true}
+	if s.Hear(id("a"), source); s.Needs != 0 || s.Wants(id("a"), source) {
 		t.Errorf("it takes part without the maps: %+v", s)
 	}
 	source.HasAllMaps = true
-	if s.Fetched(keeper("a"), source, 0); s.Has != 5 || s.IsLive {
+	if s.Fetched(id("a"), source, 0); s.Has != 5 || s.IsLive {
 		t.Errorf("with all maps, it is %+v", s)
 	}
 	source.HasAllMaps = false
-	if s.HearOfClose(keeper("a"), source, 9); s.Needs != 0 {
+	if s.HearOfClose(id("a"), source, 9); s.Needs != 0 {
 		t.Errorf("it keeps its generation although it lacks a map: %+v", s)
 	}
 }

@@ -57,14 +57,14 @@ func (m *Machine) Holdup() (h Holdup) {
 	return h
 }
 
-// Absent returns the names of the awaited keepers that are no members.
+// Absent returns the names of the awaited members that are not running.
 func (m *Machine) Absent() []string {
-	return namesOf(slices.DeleteFunc(m.state.Missing(), func(k Keeper) bool {
+	return namesOf(slices.DeleteFunc(m.state.Missing(), func(k Identity) bool {
 		return slices.ContainsFunc(m.members, func(o Member) bool { return o.Matches(k) })
 	}))
 }
 
-// announcedAbsent returns some keepers for which the members wait, unless a member has
+// announcedAbsent returns some absent members for which others wait, unless a member has
 // the newest generation.
 func (m *Machine) announcedAbsent() []string {
 	var newest Generation

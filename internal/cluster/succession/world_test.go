@@ -42,7 +42,7 @@ type event struct {
 
 // volume is a data directory. Its member has the same name.
 type volume struct {
-	Keeper
+	Identity
 	standing Standing
 	data     big.Int // a bit for each write
 }
@@ -115,7 +115,7 @@ func (w *world) start(name string) *process {
 	p.Machine = New(Options{Name: "s", Self: name, Process: w.processes, ProbeInterval: interval, LeaveTimeout: leaveTimeout, Maps: p.volume, Rand: w.rand})
 	p.Restore(p.Dir, p.standing, true)
 	p.Open(true)
-	p.own.Member = Member{Keeper: p.Keeper, Process: w.processes, IsStarting: true, IsOpen: true, Runs: true, HasOffered: true}
+	p.own.Member = Member{Identity: p.Identity, Process: w.processes, IsStarting: true, IsOpen: true, Runs: true, HasOffered: true}
 	for _, other := range w.up {
 		w.tell(p, other.own)
 	}
@@ -315,7 +315,7 @@ func (w *world) exit(p *process) {
 	p.isUp, w.up = false, slices.DeleteFunc(w.up, func(other *process) bool { return other == p })
 	w.processes++
 	for _, other := range w.up {
-		w.tell(other, listing{Member{Keeper: p.Keeper}, w.processes})
+		w.tell(other, listing{Member{Identity: p.Identity}, w.processes})
 	}
 	w.exited(p)
 }

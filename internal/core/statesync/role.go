@@ -19,15 +19,15 @@ type Role uint8
 const (
 	Stateless Role = iota // it has no Delegate, or Config.Stateless
 	Visitor               // it needs the state to be ready, but leaves soon
-	Keeper                // it needs the state, and gives it to new nodes
+	Stateful              // it needs the state, and gives it to new nodes
 )
 
 // NeedsState reports whether a node is ready only with the state.
 func (r Role) NeedsState() bool { return r != Stateless }
 
-// isHolder reports whether the sender of a message is a Keeper that has the
+// isHolder reports whether the sender of a message is Stateful and has the
 // cluster's state. A node that cannot say, such as one of hashicorp/memberlist,
-// counts as one.
+// counts as such a sender.
 func isHolder(theirs *wire.State) bool { return theirs.Features&wire.FeatureNoState == 0 }
 
 // mayInherit reports whether writes are safe with the sender of a message. Its word
@@ -50,7 +50,7 @@ func (s *Syncer) noteLocalState(user []byte, join, hadMerged bool) {
 	case !join:
 	case len(user) > 0:
 		s.shown.inJoin.Store(true)
-	case hadMerged && !s.shown.inJoin.Load() && s.Role() == Keeper:
+	case hadMerged && !s.shown.inJoin.Load() && s.Role() == Stateful:
 		s.shown.warning.Do(func() {
 			s.Log.Warn("this node has merged a state, but Delegate.LocalState returns none for a join: a new member may be ready and empty",
 				"fix", "if this node does not keep the state, set Config.Stateless; with package cluster, do not use it as a seed")

@@ -28,8 +28,8 @@ func (r *rig) isHeir() bool {
 	return isHeir
 }
 
-func TestOnlyKeeperGivesAndTakesState(t *testing.T) {
-	for name, role := range map[string]statesync.Role{"keeper": statesync.Keeper, "visitor": statesync.Visitor, "stateless": statesync.Stateless} {
+func TestOnlyStatefulNodeGivesAndTakesState(t *testing.T) {
+	for name, role := range map[string]statesync.Role{"stateful": statesync.Stateful, "visitor": statesync.Visitor, "stateless": statesync.Stateless} {
 		withRig(t, name, func(t *testing.T, r *rig) {
 			r.setRole(role)
 			r.ready.say(holds)
@@ -40,7 +40,7 @@ func TestOnlyKeeperGivesAndTakesState(t *testing.T) {
 				"answers a pull with it":     len(r.answer(&wire.State{Features: wire.FeaturePull}).User) > 0,
 				"takes a handover":           r.handOver(),
 			} {
-				if does != (role == statesync.Keeper) {
+				if does != (role == statesync.Stateful) {
 					t.Errorf("it %s: %v", what, does)
 				}
 			}
@@ -116,12 +116,12 @@ func TestWarningNamesStateless(t *testing.T) {
 		role     statesync.Role
 		warnings int
 	}{
-		"it returns no state":   {nothing, "theirs", statesync.Keeper, 1},
+		"it returns no state":   {nothing, "theirs", statesync.Stateful, 1},
 		"it is declared":        {nothing, "theirs", statesync.Stateless, 0},
 		"it is a visitor":       {nothing, "theirs", statesync.Visitor, 0},
-		"nobody has a state":    {nothing, "", statesync.Keeper, 0},
-		"only joins carry it":   {func(join bool) []byte { return map[bool][]byte{true: []byte("ours")}[join] }, "theirs", statesync.Keeper, 0},
-		"its state has expired": {func(bool) []byte { calls++; return map[int][]byte{2: []byte("ours")}[calls] }, "theirs", statesync.Keeper, 0},
+		"nobody has a state":    {nothing, "", statesync.Stateful, 0},
+		"only joins carry it":   {func(join bool) []byte { return map[bool][]byte{true: []byte("ours")}[join] }, "theirs", statesync.Stateful, 0},
+		"its state has expired": {func(bool) []byte { calls++; return map[int][]byte{2: []byte("ours")}[calls] }, "theirs", statesync.Stateful, 0},
 	} {
 		withRig(t, name, func(t *testing.T, r *rig) {
 			r.setRole(c.role)

@@ -27,8 +27,8 @@ import (
 
 func mayStartEmpty(c *memberlist.Config) { c.MayStartEmpty = true }
 
-// A keeper is a process of a program that keeps one value.
-type keeper struct {
+// An instance is a process of a program that keeps one value.
+type instance struct {
 	list    *memberlist.Memberlist
 	log     nodetest.SafeBuffer
 	started chan error // gets the result of WaitReady or Start
@@ -38,19 +38,19 @@ type keeper struct {
 	has     func() bool
 }
 
-// A keeperProgram starts a keeper on a host.
-type keeperProgram func(b *bootstrap, host string, seeds discover.Source, tweaks ...func(*memberlist.Config)) *keeper
+// An instanceProgram starts an instance on a host.
+type instanceProgram func(b *bootstrap, host string, seeds discover.Source, tweaks ...func(*memberlist.Config)) *instance
 
-// forEachKeeper runs f for a program with a Delegate, and for one with a map.
-func forEachKeeper(t *testing.T, f func(*bootstrap, keeperProgram)) {
-	for name, program := range map[string]keeperProgram{"Delegate": startDelegateKeeper, "map": startMapKeeper} {
+// forEachInstance runs f for a program with a Delegate, and for one with a map.
+func forEachInstance(t *testing.T, f func(*bootstrap, instanceProgram)) {
+	for name, program := range map[string]instanceProgram{"Delegate": startDelegateInstance, "map": startMapInstance} {
 		t.Run(name, func(t *testing.T) { inBootstrap(t, func(b *bootstrap) { f(b, program) }) })
 	}
 }
 
-func startDelegateKeeper(b *bootstrap, host string, seeds discover.Source, tweaks ...func(*memberlist.Config)) *keeper {
+func startDelegateInstance(b *bootstrap, host string, seeds discover.Source, tweaks ...func(*memberlist.Config)) *instance {
 	var has atomic.Bool
-	k := &keeper{started: make(chan error, 1), put: func() { has.Store(true) }, has: has.Load}
+	k := &instance{started: make(chan error, 1), put: func() { has.Store(true) }, has: has.Load}
 	k.list = b.create(host, &nodetest.App{
 		State:      func(bool) []byte { return fmt.Append(nil, has.Load()) },
 		MergeState: func(state []byte, _ bool) { has.CompareAndSwap(false, string(state) == "true") },
@@ -64,8 +64,8 @@ func startDelegateKeeper(b *bootstrap, host string, seeds discover.Source, tweak
 	return k
 }
 
-func startMapKeeper(b *bootstrap, host string, seeds discover.Source, tweaks ...func(*memberlist.Config)) *keeper {
-	k, conf, created := &keeper{started: make(chan error, 1)}, b.LANConfig(host), make(chan *memberlist.Memberlist)
+func startMapInstance(b *bootstrap, host string, seeds discover.Source, tweaks ...func(*memberlist.Config)) *instance {
+	k, conf, created := &instance{started: make(chan error, 1)}, b.LANConfig(host), make(chan *memberlist.Memberlist)
 	for _, tweak := range append(tweaks, logTo(&k.log)) {
 		tweak(conf)
 	}
@@ -115,7 +115,7 @@ func (b *bootstrap) setLinks(c memberlisttest.Conditions, host string, others ..
 	}
 }
 
-func (b *bootstrap) wantStart(k *keeper, within time.Duration) {
+func (b *bootstrap) wantStart(k *instance, within time.Duration) {
 	b.t.Helper()
 	select {
 	case err := <-k.started:
@@ -127,10 +127,10 @@ func (b *bootstrap) wantStart(k *keeper, within time.Duration) {
 	}
 }
 
-func (b *bootstrap) wantNoStart(keepers ...*keeper) {
+func (b *bootstrap) wantNoStart(instances ...*instance) {
 	b.t.Helper()
 	time.Sleep(4 * time.Minute) // longer than any timeout of a start
-	for _, k := range keepers {
+	for _, k := range instances {
 		if len(k.started) > 0 {
 			b.t.Fatalf("the start of %s has ended with %v; it has the value: %v", k.list.LocalNode(), <-k.started, k.has())
 		}
@@ -189,16 +189,16 @@ func missingRecords(context.Context) ([]string, error) {
 }
 
 // behindObstacles runs f for each obstacle and program. f starts the new processes.
-func behindObstacles(t *testing.T, f func(b *bootstrap, start func(host string) *keeper, culprit string, remove func())) {
+func behindObstacles(t *testing.T, f func(b *bootstrap, start func(host string) *instance, culprit string, remove func())) {
 	for name, obstacle := range obstacles {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+			forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 				old := start(b, "old", discover.Static())
 				b.wantStart(old, time.Minute)
 				old.put()
 				seeds, culprit, remove := obstacle(b)
-				f(b, func(host string) *keeper { return start(b, host, seeds) }, culprit, remove)
+				f(b, func(host string) *instance { return start(b, host, seeds) }, culprit, remove)
 			})
 		})
 	}
@@ -206,11 +206,11 @@ func behindObstacles(t *testing.T, f func(b *bootstrap, start func(host string) 
 
 func TestNewNodesWaitForTheirCluster(t *testing.T) {
 	longtest.Require(t)
-	behindObstacles(t, func(b *bootstrap, start func(string) *keeper, _ string, remove func()) {
-		keepers := []*keeper{start("a"), start("b")}
-		b.wantNoStart(keepers...)
+	behindObstacles(t, func(b *bootstrap, start func(string) *instance, _ string, remove func()) {
+		instances := []*instance{start("a"), start("b")}
+		b.wantNoStart(instances...)
 		remove()
-		for _, k := range keepers {
+		for _, k := range instances {
 			if b.wantStart(k, 90*time.Second); !k.has() {
 				b.t.Errorf("%s has started without the value", k.list.LocalNode())
 			}
@@ -222,13 +222,13 @@ func TestNewNodesWaitForTheirCluster(t *testing.T) {
 func TestMapsFollowTheStateAfterLongWait(t *testing.T) {
 	for _, outage := range []time.Duration{11 * time.Second, 4 * time.Minute} {
 		inBootstrap(t, func(b *bootstrap) {
-			b.startKeepers(startMapKeeper, discover.Static(), "old")[0].put()
+			b.startInstances(startMapInstance, discover.Static(), "old")[0].put()
 			b.Join(b.Create(b.LANConfig("gateway")), "old")
 			b.setLinks(memberlisttest.Conditions{Cut: true}, "old", "a", "b")
-			keepers := []*keeper{startMapKeeper(b, "a", b.seeds("gateway")), startMapKeeper(b, "b", b.seeds("gateway"))}
+			instances := []*instance{startMapInstance(b, "a", b.seeds("gateway")), startMapInstance(b, "b", b.seeds("gateway"))}
 			time.Sleep(outage)
 			b.setLinks(memberlisttest.Conditions{Latency: 20 * time.Millisecond}, "old", "a", "b")
-			b.wantValueAtStart(keepers...)
+			b.wantValueAtStart(instances...)
 		})
 	}
 }
@@ -237,14 +237,14 @@ func TestMapsFollowTheStateAfterLongWait(t *testing.T) {
 // ten seconds to answer.
 func TestMapsAreAwaitedAfterStateOfOtherProgram(t *testing.T) {
 	inBootstrap(t, func(b *bootstrap) {
-		old := startMapKeeper(b, "old", discover.Static())
+		old := startMapInstance(b, "old", discover.Static())
 		b.wantStart(old, 11*time.Second)
 		old.put()
-		b.wantStart(startDelegateKeeper(b, "other", b.seeds("old")), 15*time.Second)
+		b.wantStart(startDelegateInstance(b, "other", b.seeds("old")), 15*time.Second)
 		b.setLinks(memberlisttest.Conditions{Cut: true}, "old", "a", "b")
 		time.AfterFunc(7*time.Second, func() { b.setLinks(memberlisttest.Conditions{}, "old", "a", "b") })
 		seeds := b.seeds("old", "other")
-		for _, k := range []*keeper{startMapKeeper(b, "a", seeds), startMapKeeper(b, "b", seeds)} {
+		for _, k := range []*instance{startMapInstance(b, "a", seeds), startMapInstance(b, "b", seeds)} {
 			if b.wantStart(k, 30*time.Second); !k.has() {
 				b.t.Errorf("%s has started without the value", k.list.LocalNode())
 			}
@@ -255,8 +255,8 @@ func TestMapsAreAwaitedAfterStateOfOtherProgram(t *testing.T) {
 // The first nodes with maps cannot tell the other members from silent ones with maps.
 func TestFirstMapsStartAfterStateOfOtherProgram(t *testing.T) {
 	inBootstrap(t, func(b *bootstrap) {
-		b.wantStart(startDelegateKeeper(b, "other", discover.Static()), 15*time.Second)
-		for _, k := range []*keeper{startMapKeeper(b, "a", b.seeds("other")), startMapKeeper(b, "b", b.seeds("other"))} {
+		b.wantStart(startDelegateInstance(b, "other", discover.Static()), 15*time.Second)
+		for _, k := range []*instance{startMapInstance(b, "a", b.seeds("other")), startMapInstance(b, "b", b.seeds("other"))} {
 			b.wantStart(k, 11*time.Second)
 		}
 	})
@@ -268,14 +268,14 @@ func TestPlainMemberIsAwaitedOnce(t *testing.T) {
 	for _, refusal := range []time.Duration{0, time.Second} {
 		inBootstrap(t, func(b *bootstrap) {
 			seeds := b.seeds("a", "b")
-			keepers := []*keeper{startMapKeeper(b, "a", seeds, strictly), startMapKeeper(b, "b", seeds, strictly), startMapKeeper(b, "c", seeds, strictly)}
+			instances := []*instance{startMapInstance(b, "a", seeds, strictly), startMapInstance(b, "b", seeds, strictly), startMapInstance(b, "c", seeds, strictly)}
 			time.Sleep(time.Second)
 			b.Join(b.Create(b.LANConfig("plain")), "a")
 			b.setLinks(memberlisttest.Conditions{Refuse: 1}, "plain", "b", "c")
 			time.Sleep(refusal)
 			b.setLinks(memberlisttest.Conditions{}, "plain", "b", "c")
 			time.Sleep(12*time.Second - refusal)
-			for _, k := range keepers {
+			for _, k := range instances {
 				b.wantStart(k, time.Millisecond)
 			}
 		})
@@ -285,16 +285,16 @@ func TestPlainMemberIsAwaitedOnce(t *testing.T) {
 // Run promises pauses of about 30 seconds while a source fails.
 func TestWaitingNodeRetriesFailedPartOfSource(t *testing.T) {
 	longtest.Require(t)
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		var calls atomic.Int64
 		registry := func(ctx context.Context) ([]string, error) {
 			calls.Add(1)
 			return failingSource(ctx)
 		}
-		keepers := []*keeper{start(b, "a", discover.Merge(b.seeds("a", "b"), registry)), start(b, "b", discover.Merge(b.seeds("a", "b"), failingSource))}
-		b.wantNoStart(keepers...)
+		instances := []*instance{start(b, "a", discover.Merge(b.seeds("a", "b"), registry)), start(b, "b", discover.Merge(b.seeds("a", "b"), failingSource))}
+		b.wantNoStart(instances...)
 		calls.Store(0)
-		b.wantNoStart(keepers...)
+		b.wantNoStart(instances...)
 		if n := calls.Load(); n < 5 {
 			b.t.Errorf("the failing source was called %d times in four minutes, want at least 5", n)
 		}
@@ -303,7 +303,7 @@ func TestWaitingNodeRetriesFailedPartOfSource(t *testing.T) {
 
 func TestWaitForClusterIsVisible(t *testing.T) {
 	longtest.Require(t)
-	behindObstacles(t, func(b *bootstrap, start func(string) *keeper, culprit string, _ func()) {
+	behindObstacles(t, func(b *bootstrap, start func(string) *instance, culprit string, _ func()) {
 		k := start("a")
 		b.wantNoStart(k)
 		page := func(path string) string {
@@ -334,7 +334,7 @@ func TestWaitForClusterIsVisible(t *testing.T) {
 
 // A second warning would lack the way out, and cause a second alert.
 func TestWaitForSeedIsOneWarning(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		b.Partition([]string{"gone"})
 		k := start(b, "a", b.seeds("a", "gone"))
 		b.wantNoStart(k)
@@ -349,7 +349,7 @@ func TestOneNodeWithoutSilentSeedEndsWait(t *testing.T) {
 	longtest.Require(t)
 	for name, setting := range map[string]func(*memberlist.Config){"default": func(*memberlist.Config) {}, "strict": strictly} {
 		t.Run(name, func(t *testing.T) {
-			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+			forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 				b.Partition([]string{"gone"})
 				seeds := b.seeds("a", "b", "gone")
 				first, second := start(b, "a", seeds, setting), start(b, "b", seeds, setting)
@@ -376,7 +376,7 @@ func TestNodeStartsAloneIfSeedsHaveAnswered(t *testing.T) {
 		}, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+			forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 				b.wantStart(start(b, "a", c.seeds(b)), c.within+100*time.Millisecond)
 			})
 		})
@@ -387,7 +387,7 @@ func TestNodeStartsAloneIfSeedsHaveAnswered(t *testing.T) {
 func TestVisitorDoesNotEndWaitForDNS(t *testing.T) {
 	for name, outdated := range map[string]discover.Source{"host name": discover.Static("old.test"), "SRV records": missingRecords} {
 		t.Run(name, func(t *testing.T) {
-			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+			forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 				old := start(b, "old", discover.Static())
 				b.wantStart(old, time.Minute)
 				old.put()
@@ -429,7 +429,7 @@ func TestVisitorDoesNotCancelBootstrapTimeout(t *testing.T) {
 func TestMayStartEmptyEndsEachWait(t *testing.T) {
 	for name, obstacle := range obstacles {
 		t.Run(name, func(t *testing.T) {
-			forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+			forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 				b.wantStart(start(b, "old", discover.Static()), time.Minute)
 				seeds, _, _ := obstacle(b)
 				b.wantStart(start(b, "a", seeds, mayStartEmpty), 90*time.Second)
@@ -439,7 +439,7 @@ func TestMayStartEmptyEndsEachWait(t *testing.T) {
 }
 
 func TestStrictBootstrapOverridesMayStartEmpty(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		b.Partition([]string{"gone"})
 		b.wantNoStart(start(b, "a", b.seeds("a", "gone"), mayStartEmpty, strictly))
 	})

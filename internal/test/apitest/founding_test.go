@@ -16,34 +16,34 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
-// startKeepers starts a program on several hosts together, and waits until it is ready.
-func (b *bootstrap) startKeepers(start keeperProgram, seeds discover.Source, hosts ...string) (keepers []*keeper) {
+// startInstances starts a program on several hosts together, and waits until it is ready.
+func (b *bootstrap) startInstances(start instanceProgram, seeds discover.Source, hosts ...string) (instances []*instance) {
 	b.t.Helper()
 	for _, host := range hosts {
-		keepers = append(keepers, start(b, host, seeds))
+		instances = append(instances, start(b, host, seeds))
 	}
-	for _, k := range keepers {
+	for _, k := range instances {
 		b.wantStart(k, time.Minute)
 	}
-	return keepers
+	return instances
 }
 
-// fillCluster starts a cluster that has the value, and returns the keepers on its seeds.
-func (b *bootstrap) fillCluster(start keeperProgram, source discover.Source, seeds []string, others int) []*keeper {
-	keepers := b.startKeepers(start, source, seeds...)
-	for _, k := range keepers {
+// fillCluster starts a cluster that has the value, and returns the instances on its seeds.
+func (b *bootstrap) fillCluster(start instanceProgram, source discover.Source, seeds []string, others int) []*instance {
+	instances := b.startInstances(start, source, seeds...)
+	for _, k := range instances {
 		k.put()
 	}
 	for i := range others {
-		b.startKeepers(start, source, fmt.Sprint("member", i))
+		b.startInstances(start, source, fmt.Sprint("member", i))
 	}
 	time.Sleep(time.Minute)
-	return keepers
+	return instances
 }
 
-func (b *bootstrap) wantValueAtStart(keepers ...*keeper) {
+func (b *bootstrap) wantValueAtStart(instances ...*instance) {
 	b.t.Helper()
-	for _, k := range keepers {
+	for _, k := range instances {
 		if b.wantStart(k, 30*time.Second); !k.has() {
 			b.t.Errorf("%s has started without the value", k.list.LocalNode())
 		}
@@ -78,7 +78,7 @@ func TestMembersFindRestartedSeeds(t *testing.T) {
 				if t.Parallel(); c.others > 10 || c.downtime > time.Minute {
 					longtest.Require(t)
 				}
-				forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+				forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 					source := b.seeds(c.seeds...)
 					old := b.fillCluster(start, source, c.seeds, c.others)
 					end(b, c.seeds)
@@ -87,7 +87,7 @@ func TestMembersFindRestartedSeeds(t *testing.T) {
 					}
 					time.Sleep(c.downtime)
 					b.Heal()
-					var restarted []*keeper
+					var restarted []*instance
 					for _, host := range c.seeds {
 						restarted = append(restarted, start(b, host, source))
 					}
@@ -101,7 +101,7 @@ func TestMembersFindRestartedSeeds(t *testing.T) {
 // A registry lists the seeds only while they run, and their successors have other addresses.
 func TestReplacedSeedsGetTheState(t *testing.T) {
 	longtest.Require(t)
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		var listed atomic.Value
 		registry := func(ctx context.Context) ([]string, error) { return listed.Load().(discover.Source)(ctx) }
 		listed.Store(b.seeds("a", "b"))
@@ -117,7 +117,7 @@ func TestReplacedSeedsGetTheState(t *testing.T) {
 
 // The members look only at the seeds, so the age of another node proves nothing.
 func TestNodeThatStartsBeforeTheSeedsGetsTheState(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		source := b.seeds("a", "b")
 		for _, k := range b.fillCluster(start, source, []string{"a", "b"}, 1) {
 			k.leave()
@@ -132,14 +132,14 @@ func TestNodeThatStartsBeforeTheSeedsGetsTheState(t *testing.T) {
 
 // After a power failure, the hosts of a rack run before its switch does.
 func TestSeedsThatWereCutOffGetTheState(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		source := b.seeds("a", "b")
 		old := b.fillCluster(start, source, []string{"a", "b"}, 1)
 		b.Partition([]string{"a"}, []string{"b"})
 		for _, k := range old {
 			k.leave()
 		}
-		restarted := []*keeper{start(b, "a", source), start(b, "b", source)}
+		restarted := []*instance{start(b, "a", source), start(b, "b", source)}
 		time.Sleep(2 * time.Minute)
 		b.Partition([]string{"member0"})
 		time.AfterFunc(5*time.Second, b.Heal)
@@ -149,18 +149,18 @@ func TestSeedsThatWereCutOffGetTheState(t *testing.T) {
 
 func TestFirstStartTakesTenSeconds(t *testing.T) {
 	for _, hosts := range [][]string{{"a"}, {"a", "b"}, {"a", "b", "c"}} {
-		forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
-			var keepers []*keeper
+		forEachInstance(t, func(b *bootstrap, start instanceProgram) {
+			var instances []*instance
 			for _, host := range hosts {
-				keepers = append(keepers, start(b, host, b.seeds(hosts[:min(len(hosts), 2)]...)))
+				instances = append(instances, start(b, host, b.seeds(hosts[:min(len(hosts), 2)]...)))
 			}
 			time.Sleep(10*time.Second - time.Millisecond)
-			for _, k := range keepers {
+			for _, k := range instances {
 				if len(k.started) > 0 {
 					b.t.Errorf("%s has not waited", k.list.LocalNode())
 				}
 			}
-			for _, k := range keepers {
+			for _, k := range instances {
 				b.wantStart(k, 500*time.Millisecond)
 			}
 		})
@@ -168,21 +168,21 @@ func TestFirstStartTakesTenSeconds(t *testing.T) {
 }
 
 func TestMayStartEmptyStartsAtOnce(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		seeds := b.seeds("a", "b", "stopped")
-		for _, k := range []*keeper{start(b, "a", seeds, mayStartEmpty), start(b, "b", seeds, mayStartEmpty)} {
+		for _, k := range []*instance{start(b, "a", seeds, mayStartEmpty), start(b, "b", seeds, mayStartEmpty)} {
 			b.wantStart(k, 500*time.Millisecond)
 		}
 	})
 	inBootstrap(t, func(b *bootstrap) {
-		b.wantStart(startMapKeeper(b, "a", b.seeds("a"), mayStartEmpty), 500*time.Millisecond)
+		b.wantStart(startMapInstance(b, "a", b.seeds("a"), mayStartEmpty), 500*time.Millisecond)
 	})
 }
 
 func TestWaitOfFirstStartIsVisible(t *testing.T) {
 	for _, hosts := range [][]string{{"a"}, {"a", "b"}} {
-		forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
-			var k *keeper
+		forEachInstance(t, func(b *bootstrap, start instanceProgram) {
+			var k *instance
 			for _, host := range hosts {
 				k = start(b, host, b.seeds(hosts...))
 			}
@@ -219,7 +219,7 @@ func TestSearchForLostSeedsIsBounded(t *testing.T) {
 			var calls atomic.Int64
 			seeds := b.seeds("a", "b")
 			source := func(ctx context.Context) ([]string, error) { calls.Add(1); return seeds(ctx) }
-			for _, k := range b.fillCluster(startDelegateKeeper, source, []string{"a", "b"}, c.others)[:c.stopped] {
+			for _, k := range b.fillCluster(startDelegateInstance, source, []string{"a", "b"}, c.others)[:c.stopped] {
 				k.leave()
 			}
 			time.Sleep(10 * time.Minute)

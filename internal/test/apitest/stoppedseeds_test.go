@@ -23,7 +23,7 @@ import (
 
 // The members look only at the seeds, so they never find such a node.
 func TestNonSeedWaitsForStoppedSeeds(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		source := b.seeds("a", "b")
 		for _, k := range b.fillCluster(start, source, []string{"a", "b"}, 1) {
 			k.leave()
@@ -38,7 +38,7 @@ func TestNonSeedWaitsForStoppedSeeds(t *testing.T) {
 }
 
 func TestFirstDeployMayBeginWithNonSeed(t *testing.T) {
-	forEachKeeper(t, func(b *bootstrap, start keeperProgram) {
+	forEachInstance(t, func(b *bootstrap, start instanceProgram) {
 		early := start(b, "early", b.seeds("a", "b"))
 		time.Sleep(time.Minute)
 		b.wantStart(start(b, "a", b.seeds("a", "b")), 11*time.Second)
@@ -62,7 +62,7 @@ func TestSearchForLostSeedsSlowsDown(t *testing.T) {
 					}
 					return seeds(ctx)
 				}
-				b.fillCluster(startDelegateKeeper, source, []string{"a"}, 5)[0].leave()
+				b.fillCluster(startDelegateInstance, source, []string{"a"}, 5)[0].leave()
 				isGone.Store(true)
 				time.Sleep(6 * time.Minute)
 				calls.Store(0)
@@ -70,7 +70,7 @@ func TestSearchForLostSeedsSlowsDown(t *testing.T) {
 					t.Errorf("five members call their source %d times in two minutes, want at most 18", calls.Load())
 				}
 				isGone.Store(false)
-				b.wantValueAtStart(startDelegateKeeper(b, "a", source))
+				b.wantValueAtStart(startDelegateInstance(b, "a", source))
 			})
 		})
 	}

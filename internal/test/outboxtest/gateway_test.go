@@ -13,12 +13,12 @@ const withOutbox, withQueue, withReference = "Outbox", "queue", "reference"
 
 // growWithGateways starts five members, which do periodic push/pulls. The gateways m00
 // and m01 keep no state, and m00 is the seed.
-func (c *cluster) growWithGateways(keepers string) {
+func (c *cluster) growWithGateways(stateful string) {
 	c.t.Helper()
 	c.setup = func(i int, conf *memberlist.Config, s *store) {
 		conf.PushPullInterval = 30 * time.Second
-		conf.Stateless, s.isGateway, s.usesQueue = i < 2, i < 2, i >= 2 && keepers != withOutbox
-		if i >= 2 && keepers == withReference {
+		conf.Stateless, s.isGateway, s.usesQueue = i < 2, i < 2, i >= 2 && stateful != withOutbox
+		if i >= 2 && stateful == withReference {
 			c.isPlain.Store(s.name, true)
 		}
 	}
@@ -38,10 +38,10 @@ func (c *cluster) writeInOutage(gateways []string, length time.Duration) (writes
 
 // The other gateway acknowledges each write, while all others are dead.
 func TestGatewayWriteOutlastsOutage(t *testing.T) {
-	for _, keepers := range []string{withOutbox, withQueue} {
-		t.Run(keepers, func(t *testing.T) {
+	for _, stateful := range []string{withOutbox, withQueue} {
+		t.Run(stateful, func(t *testing.T) {
 			play(t, func(c *cluster) {
-				c.growWithGateways(keepers)
+				c.growWithGateways(stateful)
 				writes := c.writeInOutage([]string{"m00", "m01"}, 14*time.Second)
 				c.wantWithin(afterDeath, asOfNow(writes), c.stores[2:])
 				time.Sleep(2 * time.Minute)
@@ -57,8 +57,8 @@ func TestGatewayWriteOutlastsOutage(t *testing.T) {
 func TestGatewayWarnsOfLostWrite(t *testing.T) {
 	longtest.Require(t)
 	for name, test := range map[string]struct {
-		keepers string
-		write   func(*cluster) []write
+		stateful string
+		write    func(*cluster) []write
 	}{
 		"expired":                 {withOutbox, func(c *cluster) []write { return c.writeInOutage([]string{"m00"}, time.Minute) }},
 		"expired beside gateways": {withOutbox, func(c *cluster) []write { return c.writeInOutage([]string{"m00", "m01"}, time.Minute)[30:] }},
@@ -70,7 +70,7 @@ func TestGatewayWarnsOfLostWrite(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, func(c *cluster) {
-				c.growWithGateways(test.keepers)
+				c.growWithGateways(test.stateful)
 				key := test.write(c)[0].key
 				time.Sleep(2 * time.Minute)
 				c.leaveLosing(c.stores[0], true)

@@ -12,7 +12,7 @@ import (
 )
 
 // delegateReplica is a grow-only set that follows docs/delegates.md. Unless it is
-// a keeper, the set stays empty.
+// a stateful member, the set stays empty.
 type delegateReplica struct {
 	environment
 	list      *memberlist.Memberlist
@@ -119,7 +119,7 @@ func (d *delegateReplica) GetBroadcasts(overhead, limit int) [][]byte {
 }
 
 func (d *delegateReplica) NotifyMsg(msg []byte) {
-	if n, err := strconv.Atoi(string(msg)); err == nil && d.role == keeper { // not a filler, or from package cluster
+	if n, err := strconv.Atoi(string(msg)); err == nil && d.role == stateful { // not a filler, or from package cluster
 		must(d.write(n))
 	}
 }
@@ -147,7 +147,7 @@ func (d *delegateReplica) LocalState(join bool) []byte {
 
 func (d *delegateReplica) MergeRemoteState(state []byte, join bool) {
 	d.meter.copies.Add(1)
-	if d.role != keeper || d.onlyJoins && !join {
+	if d.role != stateful || d.onlyJoins && !join {
 		return
 	}
 	var s writeSet

@@ -28,7 +28,7 @@ func (h *history) deploy() {
 func (h *history) restartAll() {
 	stopping, others := h.fleet.processes(), h.plan.otherSlots()
 	if h.plan.survive {
-		stopping, others = h.fleet.keepers(), nil
+		stopping, others = h.fleet.stateful(), nil
 	}
 	var stops sync.WaitGroup
 	for _, p := range stopping {
@@ -46,7 +46,7 @@ func (h *history) restartAll() {
 	h.awaitMeeting()
 }
 
-// startCluster starts all keepers and the members in some other slots, and waits
+// startCluster starts all stateful members and the members in some other slots, and waits
 // for them.
 func (h *history) startCluster(others []int) {
 	slots := append(span(0, h.plan.size), others...)

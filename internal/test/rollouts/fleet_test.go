@@ -61,14 +61,14 @@ func (f *fleet) processes() []*process {
 	return slices.Clone(f.running)
 }
 
-// keepers returns the processes that keep the state.
-func (f *fleet) keepers() []*process {
-	return slices.DeleteFunc(f.processes(), func(p *process) bool { return p.role != keeper })
+// stateful returns the processes that keep the state.
+func (f *fleet) stateful() []*process {
+	return slices.DeleteFunc(f.processes(), func(p *process) bool { return p.role != stateful })
 }
 
-// serving returns the keepers that take requests.
+// serving returns the stateful members that take requests.
 func (f *fleet) serving() []*process {
-	return slices.DeleteFunc(f.keepers(), func(p *process) bool { return !p.serves() })
+	return slices.DeleteFunc(f.stateful(), func(p *process) bool { return !p.serves() })
 }
 
 // inSlot returns a slot's latest process.
@@ -90,7 +90,7 @@ func (f *fleet) launch(slot int) *process {
 	p.replica, p.cancel = newReplica(f.environment(ctx, p)), cancel
 	f.running, f.latest[slot] = append(f.running, p), p
 	f.dns.add(p.host)
-	if p.role == keeper || f.plan.areSeeds {
+	if p.role == stateful || f.plan.areSeeds {
 		f.registry.add(p.addr)
 	}
 	if f.plan.visitors {
@@ -103,7 +103,7 @@ func (f *fleet) launch(slot int) *process {
 // successor returns a slot's next process, with its name and host. f.mu must be
 // held.
 func (f *fleet) successor(slot int) *process {
-	p := &process{role: keeper, slot: slot, name: fmt.Sprint("m", slot), host: firstHostOf(slot), started: time.Now()}
+	p := &process{role: stateful, slot: slot, name: fmt.Sprint("m", slot), host: firstHostOf(slot), started: time.Now()}
 	if slot < 0 {
 		p.role, p.name = f.plan.role, fmt.Sprint(f.plan.role, -slot)
 	}
@@ -125,7 +125,7 @@ func (f *fleet) successor(slot int) *process {
 func (f *fleet) environment(ctx context.Context, p *process) environment {
 	conf := f.config(ctx, p.host, p.name, &p.log)
 	conf.StrictBootstrap, conf.MayStartEmpty = f.plan.strict, f.plan.mayStartEmpty
-	conf.Events = &nodetest.App{Join: func(n *memberlist.Node) { p.noteMember(n.Name, f.keepers) }}
+	conf.Events = &nodetest.App{Join: func(n *memberlist.Node) { p.noteMember(n.Name, f.stateful) }}
 	return environment{
 		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), meter: f.meter, isJoining: &p.isJoining,
 		created: func(list *memberlist.Memberlist) {

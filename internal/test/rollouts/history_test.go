@@ -68,8 +68,8 @@ func (h *history) deployAndChange() {
 
 // fill writes the bulk, and waits until it is stable.
 func (h *history) fill() {
-	h.writeBulk(h.fleet.keepers())
-	if !await(2*patience, func() bool { return common(h.fleet.keepers()).has(bulk) }) {
+	h.writeBulk(h.fleet.stateful())
+	if !await(2*patience, func() bool { return common(h.fleet.stateful()).has(bulk) }) {
 		h.t.Error("the data does not spread")
 	}
 	h.checker.require(only(bulk))

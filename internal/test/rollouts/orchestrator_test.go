@@ -43,7 +43,7 @@ func (h *history) launch(slot int) *process {
 	switch {
 	case !isFirst:
 		h.fleet.registry.beginOutage()
-	case h.plan.disk && p.role == keeper && h.plan.isSeed(slot):
+	case h.plan.disk && p.role == stateful && h.plan.isSeed(slot):
 		go h.restoreFromDisk(p)
 	}
 	return p

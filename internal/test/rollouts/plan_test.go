@@ -74,9 +74,9 @@ type company struct {
 type role string
 
 const (
-	keeper  role = "keeper"  // it keeps the state
-	gateway role = "gateway" // it has a Delegate, and Config.Stateless
-	monitor role = "monitor" // it has no Delegate
+	stateful role = "stateful" // it keeps the state
+	gateway  role = "gateway"  // it has a Delegate, and Config.Stateless
+	monitor  role = "monitor"  // it has no Delegate
 )
 
 // seeding is how a process finds the members.
@@ -154,7 +154,7 @@ type firstStart struct {
 	Spread      time.Duration // they start in random order within this time
 	inSequence  bool          // instead, each starts when the previous one is ready
 	PartitionAt time.Duration // when a partition begins
-	Partition   time.Duration // how long it lasts after a keeper is ready; 0: there is none
+	Partition   time.Duration // how long it lasts after a stateful member is ready; 0: there is none
 	disk        bool          // the seeds restore the bulk from their disks
 }
 

@@ -16,7 +16,7 @@ import (
 type process struct {
 	replica
 	role       role
-	slot       int // the same for a member and its replacements; negative unless it is a keeper
+	slot       int // the same for a member and its replacements; negative unless it is a stateful member
 	name, host string
 	addr       string
 	seeds      []string // the hosts, if they are fixed
@@ -52,20 +52,20 @@ func (p *process) memberAddrs() (addrs []string) {
 
 // A meeting describes the first other member of a process, at the time of its event.
 type meeting struct {
-	name        string
-	emptyKeeper *process // the member, if it has restarted, and neither has the bulk nor lists a keeper with it
+	name      string
+	emptyPeer *process // the member, if it has restarted, and neither has the bulk nor lists a stateful member with it
 }
 
 // noteMember is the process's NotifyJoin.
-func (p *process) noteMember(name string, keepers func() []*process) {
+func (p *process) noteMember(name string, stateful func() []*process) {
 	if name == p.name || p.firstMet.Load() != nil {
 		return
 	}
 	first := &meeting{name: name}
-	holders := slices.DeleteFunc(keepers(), func(k *process) bool { return !k.writes().has(bulk) })
-	for _, k := range keepers() {
+	holders := slices.DeleteFunc(stateful(), func(k *process) bool { return !k.writes().has(bulk) })
+	for _, k := range stateful() {
 		if k.name == name && k.predecessor != nil && k.list.Load() != nil && !listsAny(k, holders) { // it lists itself
-			first.emptyKeeper = k
+			first.emptyPeer = k
 		}
 	}
 	p.firstMet.Store(first)
@@ -76,11 +76,11 @@ func (p *process) hasFirstMetVisitor() bool {
 	return first != nil && strings.HasPrefix(first.name, visitorPrefix)
 }
 
-// hasFirstMetEmptyPeer reports whether p has first met an empty keeper, and one of
+// hasFirstMetEmptyPeer reports whether p has first met an empty stateful member, and one of
 // the two runs at the first seed.
 func (p *process) hasFirstMetEmptyPeer() bool {
 	first := p.firstMet.Load()
-	return first != nil && first.emptyKeeper != nil && (p.slot == 0 || first.emptyKeeper.slot == 0)
+	return first != nil && first.emptyPeer != nil && (p.slot == 0 || first.emptyPeer.slot == 0)
 }
 
 // isForgottenBy reports whether none of the members looks for p, because each one
@@ -132,7 +132,7 @@ type environment struct {
 const leaveTimeout = 5 * time.Second
 
 func newReplica(env environment) replica {
-	if env.store == clusterMap && env.role == keeper {
+	if env.store == clusterMap && env.role == stateful {
 		return newMapReplica(env)
 	}
 	return newDelegateReplica(env)

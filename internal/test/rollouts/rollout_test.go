@@ -1,6 +1,6 @@
 package rollouts
 
-// This file replaces the keepers in rolling deploys.
+// This file replaces the stateful members in rolling deploys.
 
 import (
 	"slices"

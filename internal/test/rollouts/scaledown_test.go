@@ -6,12 +6,12 @@ import "time"
 // periodic push/pull.
 const longestDeparture = 45 * time.Second
 
-// scaleDown lets all keepers but one leave, one after another. The first and some
+// scaleDown lets all stateful members but one leave, one after another. The first and some
 // others have a write that only a handover saves.
 func (h *history) scaleDown() {
 	h.checker.begin(shrink)
 	var handedOver writeSet
-	for n := bulk + 1; len(h.fleet.keepers()) > 1; n++ {
+	for n := bulk + 1; len(h.fleet.stateful()) > 1; n++ {
 		p := h.nextToLeave(handedOver)
 		if handedOver.isEmpty() || chance(h.fleet.rand, 20) {
 			h.fleet.trace.printf("%s has write %d behind a backlog", p, n)
@@ -29,11 +29,11 @@ func (h *history) scaleDown() {
 	}
 }
 
-// nextToLeave prefers a keeper that has one of the writes.
+// nextToLeave prefers a stateful member that has one of the writes.
 func (h *history) nextToLeave(writes writeSet) *process {
 	candidates := h.checker.holders(writes)
 	if len(candidates) == 0 || chance(h.fleet.rand, 20) {
-		candidates = h.fleet.keepers()
+		candidates = h.fleet.stateful()
 	}
 	return candidates[h.fleet.rand.IntN(len(candidates))]
 }

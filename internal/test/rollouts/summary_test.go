@@ -62,7 +62,7 @@ func (s *summary) String() string {
 	return "summary: " + strings.Join(lines, "\nsummary: ")
 }
 
-// A cost is what the starts of keepers take.
+// A cost is what the starts of stateful members take.
 type cost struct {
 	waits []time.Duration // from each start until ready
 	traffic
