@@ -12,7 +12,7 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// The members have the settings of the README's program. TestReadmeProgram in
+// The members have the settings of examples/words. TestReadmeProgram in
 // examples runs that program itself, but in real time, so it checks no duration.
 func TestTwoTerminalsAreReadyAfterTenSeconds(t *testing.T) {
 	for _, pause := range []time.Duration{0, 3 * time.Second, time.Minute} {

@@ -18,7 +18,6 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -36,7 +35,7 @@ const (
 	// These are directories in the module.
 	releasedDir = "released"
 	testdata    = "internal/test/upgradetest/testdata"
-	readmeDir   = testdata + "/readme" // only in the overlay; has the README's program
+	wordsDir    = "examples/words"
 )
 
 var (
@@ -100,10 +99,7 @@ var writeOverlay = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	o, current := overlay{Replace: make(map[string]string)}, os.DirFS(root)
-	err = errors.Join(
-		o.addReleased(release, "."), o.addReadme(release, releasedDir),
-		o.addReleased(current, testdata), o.addReadme(current, "."),
-	)
+	err = errors.Join(o.addReleased(release, "."), o.addReleased(current, testdata), o.addReleased(current, wordsDir))
 	file := filepath.Join(workDir, "overlay.json")
 	content, _ := json.Marshal(o) // cannot fail for this type
 	return file, errors.Join(err, os.WriteFile(file, content, 0o600))
@@ -134,19 +130,6 @@ func (o overlay) addReleased(files fs.FS, dir string) error {
 		content, err := fs.ReadFile(files, name)
 		return errors.Join(err, o.add(path.Join(releasedDir, name), content))
 	})
-}
-
-// addReadme adds the program in the README of some files, as readmeDir below a directory.
-func (o overlay) addReadme(files fs.FS, dir string) error {
-	readme, err := fs.ReadFile(files, "README.md")
-	if err != nil {
-		return err
-	}
-	match := regexp.MustCompile("(?ms)^(package main\n.*?)^```").FindSubmatch(readme)
-	if match == nil {
-		return errors.New("the README has no program")
-	}
-	return o.add(path.Join(dir, readmeDir, "main.go"), match[1])
 }
 
 // add adds a file. Below releasedDir, it changes the import paths of this module.
