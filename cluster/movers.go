@@ -3,7 +3,9 @@ package cluster
 // A member whose address changes leaves, and joins again a moment later. Close
 // announces itself before its leave, so only a leave without that announcement can be
 // the beginning of a move. Calls that must not miss a member wait for such a member,
-// and so do its shards.
+// and so do its shards. Otherwise the shards would run twice, and a key rotation would
+// lock the member out. It does not count as failed, because each Leave without Close
+// would then need an operator.
 
 import (
 	"context"

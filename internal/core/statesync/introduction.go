@@ -5,7 +5,9 @@ package statesync
 //
 // So a member first joins it with only the member table. The response shows whether
 // another member has done that before, and only the first one sends the state. If
-// that fails, the seed has members, and loads the state from one of them.
+// that fails, the seed has members, and loads the state from one of them. It
+// could always do that, but then it would wait a second in each restart, and its data
+// from disk would not reach the cluster. See TestRestartedSeedGetsFewStates.
 
 import (
 	"context"

@@ -7,6 +7,11 @@ package statesync
 // response can wait there for seconds (permits.go). So a response counts until the
 // other node closes the stream. A newcomer keeps one stream open until it also has
 // the writes that were made during its join (catchup.go).
+//
+// The newcomer could shorten this wait. But if it read all responses at once, each
+// ordinary join would have a memory peak. If it fetched those writes while responses
+// still wait, it would hold another state, and take longer on a slow link.
+// See TestNewcomerCatchesUpAlthoughMembersLeave.
 
 import (
 	"context"

@@ -1,6 +1,6 @@
 package manualtest
 
-// This file has the registry of docs/delegates.md, as it stands there.
+// This file has the registry of docs/delegates.md, which shows a part of it.
 
 import (
 	"encoding/json"

@@ -113,7 +113,7 @@
 //     each trial is logged. The table shows the median of the -rounds, each of
 //     which takes about 7 minutes. Without compression, the store's own NotifyMsg
 //     uses much of a queue's CPU time, because it decodes each copy of a write.
-//   - latency: such trials at 20 to 3,000 writes per second, for the Outbox, and for
+//   - latency: such trials at 50 to 3,000 writes per second, for the Outbox, and for
 //     the reference with default and tuned settings. A cluster is overloaded
 //     if its writers fall behind, or if a member lacks more than 5 % of the writes. It
 //     is then not tried at higher rates. Packets are counted as in steady. The tables

@@ -94,7 +94,7 @@ func TestLatencyByRateReachesSummaryAndChart(t *testing.T) {
 	}
 	image := readText(t, chartDir, "latency-by-rate.svg")
 	for label, want := range map[string]int{
-		"20 ms": len(writeRates), "4.0 ms": len(writeRates), "160 ms": 2, overloaded: 1,
+		"20 ms": len(writeRates), "4.0 ms": len(writeRates), "160 ms": 1, overloaded: 1,
 		"this library (Outbox)": 1, "hashicorp/memberlist, tuned": 1,
 	} {
 		if got := strings.Count(image, ">"+label+"<"); got != want {

@@ -11,8 +11,9 @@ import (
 )
 
 // writeRates are the writes per second in the experiment latency. Between 50 and
-// 100, the reference with default settings becomes overloaded.
-var writeRates = []float64{20, 50, 100, 200, 1000, 3000}
+// 100, the reference with default settings becomes overloaded. The experiment steady
+// has 20 per second.
+var writeRates = []float64{50, 100, 200, 1000, 3000}
 
 // overloaded stands for the figures of a cluster that did not keep up with the writes.
 const overloaded = "overloaded"

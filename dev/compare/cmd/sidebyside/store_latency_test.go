@@ -58,7 +58,7 @@ func TestLatencyIsTheMedianOfTheRounds(t *testing.T) {
 		}
 		return trial, err
 	})
-	if want := (figure{loadTitle, "20 writes/s", viaOutbox.name, "2.0 ms"}); !slices.Contains(figures, want) {
+	if want := (figure{loadTitle, "50 writes/s", viaOutbox.name, "2.0 ms"}); !slices.Contains(figures, want) {
 		t.Errorf("%v is not in %v", want, figures)
 	}
 }
@@ -66,7 +66,7 @@ func TestLatencyIsTheMedianOfTheRounds(t *testing.T) {
 func TestFailedTrialIsNoOverload(t *testing.T) {
 	failure := errors.New("no process")
 	figures, err := latencyFigures(storeRow{members: 5, rounds: 1}, func(s Setup, rate float64) (rateTrial, error) {
-		if rate > 20 {
+		if rate > 50 {
 			return rateTrial{}, failure
 		}
 		return fakeTrial(s, rate)
