@@ -12,7 +12,8 @@ import (
 // call of Shutdown has closed it.
 //
 // Without Leave, other broadcasts are discarded, as in hashicorp/memberlist. Nothing
-// shows whether they have arrived, so each Shutdown of a busy node would wait.
+// shows whether they have arrived, so each Shutdown of a busy node would wait. A later
+// Leave logs no warning, which would panic a finished test that logs to t.Log.
 func (m *Memberlist) closeAfterLastWrites() bool {
 	select {
 	case m.leaving <- struct{}{}:

@@ -4,6 +4,10 @@ package codec
 // value, and "is" the same part of the copy: the zero Value if the copy lacks it. Both
 // have the same type, except in an interface. There, the copy has the types that
 // package json chooses, such as a map[string]any for a struct.
+//
+// A list of lossy types would never be complete. reflect.DeepEqual would refuse locks,
+// caches and a time.Time, and a second encoding would lack the same fields as the first.
+// A type's own pair of methods is trusted, because their rounding looks like a loss.
 
 import (
 	"bytes"

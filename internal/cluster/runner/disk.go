@@ -10,6 +10,9 @@ package runner
 //	A voter has completed a write after it has learned of the failure.
 //
 // Voters write every few seconds even if they are idle: see shards.Record.
+//
+// A hang takes 10 seconds to notice, so a KV's owner does not wait for this rule: it
+// asks a further voter in place of its own disk.
 
 import (
 	"log/slog"
