@@ -89,7 +89,7 @@ func clusterRejectsScript(t *testing.T, dir programDir) {
 func clusterReadsCommands(t *testing.T, dir programDir) {
 	script := "1h quit" // without a script, the program would kill node3
 	p := dir.start(t, "cluster", "-n", "3", "-for", "5m", "-script", script)
-	p.Expect(`^ .* 3 nodes agree, after `)
+	p.Expect(`^ .* 3 nodes agree on who is alive, after `)
 	p.TypeLine("members")
 	p.Expect(`^ .* node2, 127\.0\.0\.1:\d+, is running; node1 and node3 see it as alive$`)
 	if text := p.Output(); strings.Contains(text, "\x1b") {

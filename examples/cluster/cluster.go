@@ -10,8 +10,14 @@ import (
 
 // cluster contains all nodes that were ever started; node1 is the first.
 type cluster struct {
-	nodes []*node
-	net   *network
+	nodes  []*node
+	net    *network
+	colors colorHistory
+}
+
+// newCluster returns a cluster without nodes.
+func newCluster(net *network) cluster {
+	return cluster{net: net, colors: colorHistory{held: make(map[*node]write), explained: make(map[write]bool)}}
 }
 
 // run executes a command. It returns a line that describes what happened, such
@@ -33,7 +39,7 @@ func (c *cluster) run(cmd command) (event string, err error) {
 	}
 	switch cmd.verb {
 	case "write":
-		if err := n.write(cmd.color); err != nil {
+		if err := c.colors.write(n, cmd.color); err != nil {
 			return "", err
 		}
 		return n.name + " wrote " + cmd.color, nil
@@ -134,20 +140,29 @@ func (c *cluster) applySides() {
 
 // heal ends the partition, and plugs all cables in.
 func (c *cluster) heal() (event string, err error) {
-	if !c.partitioned() {
-		return "", errors.New("heal: there is no partition")
+	var repairs []string
+	if c.partitioned() {
+		repairs = append(repairs, "the partition has ended")
+	}
+	for _, n := range c.nodes {
+		if n.side.isUnplugged() {
+			repairs = append(repairs, n.name+" has its cable back")
+		}
+	}
+	if len(repairs) == 0 {
+		return "", errors.New("heal: no node is cut off")
 	}
 	for _, n := range c.nodes {
 		n.side = mainSide
 		n.setAction("was connected again")
 	}
 	c.applySides()
-	return "the partition has ended", nil
+	return enumerate(repairs), nil
 }
 
-// partitioned reports whether there is a partition.
+// partitioned reports whether there is a partition. A pulled cable is none.
 func (c *cluster) partitioned() bool {
-	return slices.ContainsFunc(c.nodes, (*node).cutOff)
+	return slices.ContainsFunc(c.nodes, func(n *node) bool { return n.side == otherSide })
 }
 
 // isSplit reports whether some running nodes cannot reach each other.
@@ -219,7 +234,7 @@ func (c *cluster) addresses(except *node) (addrs []string) {
 
 // with returns the nodes that have a status.
 func (c *cluster) with(s status) []*node {
-	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n.status != s })
+	return filter(c.nodes, func(n *node) bool { return n.status == s })
 }
 
 // close stops all running nodes. They do not leave the cluster first.

@@ -135,8 +135,9 @@ type app struct {
 	watch   watch
 	shards  placement // where each shard has run last
 	screen  *screen
-	events  []event // the latest ones, for the web page
-	script  []step  // the remaining steps
+	events  []event  // the latest ones, for the web page
+	losses  []string // why colors are gone since the latest command
+	script  []step   // the remaining steps
 	begun   time.Time
 	limit   time.Duration // after which the program ends; 0 means no limit
 	printed time.Time     // when the last line was printed
@@ -147,7 +148,7 @@ type app struct {
 // newApp returns an app whose cluster has no nodes yet.
 func newApp(net *network, screen *screen, typed <-chan string, script []step, limit time.Duration) *app {
 	s := &app{
-		cluster: cluster{net: net}, web: newWeb(), typed: typed, screen: screen,
+		cluster: newCluster(net), web: newWeb(), typed: typed, screen: screen,
 		script: script, begun: time.Now(), limit: limit,
 	}
 	s.watch = watch{took: make(map[string]float64), disagreeSince: s.begun}
@@ -207,10 +208,19 @@ func (s *app) update() {
 			s.log("%s", line)
 		}
 	}
+	s.logLosses()
 	if !s.screen.live && time.Since(s.printed) >= progressInterval {
 		s.print(s.progress())
 	}
 	s.screen.draw(c, tables, s.progress())
+}
+
+// logLosses says why colors are gone.
+func (s *app) logLosses() {
+	for _, line := range s.cluster.colors.losses(s.cluster.nodes) {
+		s.losses = append(s.losses, line)
+		s.log("%s", line)
+	}
 }
 
 // progress describes how long the program will still run.
@@ -301,6 +311,8 @@ func (s *app) execute(cmd command) error {
 	event, err := s.cluster.run(cmd)
 	if event != "" {
 		s.log("%s", event)
+		s.losses = nil
+		s.logLosses() // before a restart hides that a color has ended with its process
 	}
 	if event != "" && cmd.verb != "write" {
 		s.watch.endAgreement() // the nodes have not seen this event yet

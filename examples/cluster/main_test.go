@@ -63,7 +63,7 @@ func TestClusterRecovers(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	wantLines(t, output, `^ .* 5 nodes agree, after `, `^ .* all 4 running nodes have marked node2 dead, 0\.`,
+	wantLines(t, output, `^ .* 5 nodes agree on who is alive, after `, `^ .* all 4 running nodes have marked node2 dead, 0\.`,
 		`^ .* see node2 as alive$`, `^ .* all 4 running nodes have marked node3 left, `)
 }
 
@@ -74,7 +74,7 @@ func TestThreeFailuresTakeThreeTimes(t *testing.T) {
 	}
 	wantLines(t, output, ` marked node1 dead, 0\.[01]\d+ s after it was killed$`,
 		` marked node2 dead, ([4-9]|\d\d)\.\d+ s after it was paused$`,
-		` all 2 running nodes have marked node3 dead, (0\.[5-9]|1\.[0-4])\d+ s after it lost its cable, with a HostTimeout of 1s$`, ` 4 nodes agree, after `)
+		` all 2 running nodes have marked node3 dead, (0\.[5-9]|1\.[0-4])\d+ s after it lost its cable, with a HostTimeout of 1s$`, ` 4 nodes agree on who is alive, after `)
 }
 
 // Unlike the nodes of a partition, those without a cable do not reach each other.
@@ -90,7 +90,7 @@ func TestPartitionMerges(t *testing.T) {
 		t.Error(err)
 	}
 	wantLines(t, output, `^ .* a partition separates node3 from node1 and node2$`,
-		`^ .* 3 nodes see only their side of the partition, after `, `^ .* the partition has ended$`, ` 3 nodes agree, after `)
+		`^ .* 3 nodes see only the nodes in their reach, after `, `^ .* the partition has ended$`, ` 3 nodes agree on who is alive, after `)
 }
 
 // The cluster has two seconds, which is less than it needs to detect that a
@@ -130,7 +130,7 @@ func TestShardsMove(t *testing.T) {
 // the partition ends.
 func TestColorIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{net: seededNetwork(t)}
+		c := newCluster(seededNetwork(t))
 		defer c.close()
 		for _, step := range []struct{ command, want string }{
 			{"add", ""}, {"add", ","}, {"write 1 blue", "blue,blue"}, {"partition 2", "blue,blue"},
@@ -143,7 +143,7 @@ func TestColorIsShared(t *testing.T) {
 			time.Sleep(time.Minute)
 			var got []string
 			for _, n := range c.nodes {
-				got = append(got, n.color())
+				got = append(got, n.value().Color)
 			}
 			if err != nil || strings.Join(got, ",") != step.want {
 				t.Errorf("%s: the colors are %q, want %s; %v", step.command, got, step.want, err)

@@ -14,6 +14,8 @@ type opinion struct {
 	cause string // the code of the probable cause of a failure, or ""
 }
 
+func (o opinion) isFailure() bool { return o.state == "suspect" || o.state == "dead" }
+
 // memberTable returns the node's opinions by the names of the members, or nil if
 // it has no process.
 func (n *node) memberTable() map[string]opinion {
@@ -53,18 +55,38 @@ func (t memberTables) statesOf(subject *node, observers []*node) (states []strin
 	return slices.Compact(states)
 }
 
-// opinionOf returns the least favorable opinion of a node among the running nodes
-// on the main side, or the zero value if none of them knows it.
-func (t memberTables) opinionOf(c *cluster, subject *node) (worst opinion) {
-	rank := func(o opinion) int { return slices.Index([]string{"alive", "dead", "left", "suspect"}, o.state) }
-	for _, n := range c.nodes {
-		switch o := t[n][subject.name]; {
-		case n.status != running || n.cutOff():
-		case rank(o) > rank(worst):
-			worst = o
-		case o.state == worst.state:
-			worst.cause = cmp.Or(worst.cause, o.cause)
+// opinionOf returns the opinion of a node that the page shows: the most common one
+// on the main side or, if no node runs there, among all running nodes.
+//
+// A running node is shown as failed only while the main side cannot reach it. So
+// when a partition ends, and each side still takes the other for dead, no healthy
+// node looks failed. The verdict says that the nodes do not agree yet.
+func (t memberTables) opinionOf(c *cluster, subject *node) opinion {
+	observers := slices.DeleteFunc(c.with(running), (*node).cutOff)
+	if len(observers) == 0 && subject.status != running {
+		observers = c.with(running)
+	}
+	o := t.mostCommon(subject, observers)
+	if subject.status == running && !(subject.cutOff() && o.isFailure()) {
+		return opinion{state: "alive"}
+	}
+	return o
+}
+
+// mostCommon returns the opinion of a subject that most observers have, or the
+// zero value if none of them knows it.
+func (t memberTables) mostCommon(subject *node, observers []*node) (common opinion) {
+	most := 0
+	for _, state := range []string{"left", "dead", "suspect", "alive"} { // the first wins a tie
+		count, cause := 0, ""
+		for _, n := range observers {
+			if o := t[n][subject.name]; o.state == state {
+				count, cause = count+1, cmp.Or(cause, o.cause)
+			}
+		}
+		if count > most {
+			most, common = count, opinion{state, cause}
 		}
 	}
-	return worst
+	return common
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -17,13 +18,16 @@ import (
 type visitor struct {
 	t   *testing.T
 	web *web
+
+	printed *strings.Builder // all events; the page has only the latest ones
 }
 
 // visit runs a cluster in virtual time, and calls f when it has settled.
 func visit(t *testing.T, size int, f func(*testing.T, visitor)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newApp(seededNetwork(t), newScreen(t.Output(), false), nil, nil, 0)
+		printed := new(strings.Builder)
+		s := newApp(seededNetwork(t), newScreen(io.MultiWriter(t.Output(), printed), false), nil, nil, 0)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- s.run(ctx, size) }()
@@ -35,7 +39,7 @@ func visit(t *testing.T, size int, f func(*testing.T, visitor)) {
 			s.cluster.close()
 		}()
 		time.Sleep(10 * time.Second)
-		f(t, visitor{t, s.web})
+		f(t, visitor{t, s.web, printed})
 	})
 }
 
@@ -98,7 +102,7 @@ const allAgree = "All running nodes agree."
 func TestFailedNodesStayDead(t *testing.T) {
 	visit(t, 6, func(t *testing.T, v visitor) {
 		v.do("kill 1; 5s; pause 2; 20s; unplug 3; 5s; leave 4; 2m")
-		v.want("dead,dead,dead,,alive,alive", "Each side of the partition sees only its own nodes.")
+		v.want("dead,dead,dead,,alive,alive", "Without its cable, node3 is on its own.")
 		if cause := v.view().Nodes[1].Cause; cause != "process_paused" {
 			t.Errorf("the cause for the paused node is %q", cause)
 		}
@@ -211,11 +215,13 @@ func TestAllNodesAreKilled(t *testing.T) {
 }
 
 // A visitor presses any buttons. When the network is whole and no node is paused,
-// the page must show each node as it is.
+// the page must show each node as it is. If the latest color is gone, an event must
+// say why.
 func TestRandomVisit(t *testing.T) {
 	longtest.Require(t)
 	visit(t, 4, func(t *testing.T, v visitor) {
 		random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
+		latest := "" // the color that was written last
 		for range 30 {
 			data := v.view()
 			i := random.IntN(len(data.Nodes))
@@ -223,9 +229,13 @@ func TestRandomVisit(t *testing.T) {
 			for _, verb := range data.Nodes[i].Commands {
 				choices = append(choices, fmt.Sprint(verb, " ", i+1), fmt.Sprint(verb, " ", i+1))
 			}
-			if cmd, err := parseCommand(choices[random.IntN(len(choices))]); err == nil { // a write lacks its color
-				v.try(cmd) // some are refused, such as a heal without a partition
+			choice := choices[random.IntN(len(choices))]
+			if strings.HasPrefix(choice, "write") {
+				latest = palette[(slices.Index(palette, latest)+1)%len(palette)]
+				choice += " " + latest
 			}
+			cmd, _ := parseCommand(choice)
+			v.try(cmd) // some are refused, such as a heal without a partition
 			time.Sleep(time.Duration(random.ExpFloat64() * float64(3*time.Second)))
 		}
 		v.try(command{verb: "heal"})
@@ -241,6 +251,14 @@ func TestRandomVisit(t *testing.T) {
 		}
 		if data.Summary != allAgree || slices.ContainsFunc(data.Shards[:], func(names []string) bool { return len(names) != 1 }) {
 			t.Errorf("the page says %q, and the shards run on %v", data.Summary, data.Shards)
+		}
+		if color := data.Nodes[len(data.Nodes)-1].Color; color != latest {
+			v.web.do(t.Context(), func(*app) {
+				_, since, _ := strings.CutLast(v.printed.String(), " wrote ")
+				if !strings.Contains(since, latest+" loses to ") && !strings.Contains(since, latest+" is lost") {
+					t.Errorf("the nodes have the color %q, and nothing says why %s is gone", color, latest)
+				}
+			})
 		}
 	})
 }

@@ -98,10 +98,10 @@ func (c *cluster) describe(tables memberTables) (lines []string) {
 func (w *watch) newAgreement(c *cluster, tables memberTables) string {
 	allAgree := true
 	for _, n := range c.nodes {
-		if n.status == leaving || len(c.wrongObservers(n, tables)) > 0 {
-			allAgree = false
-		} else {
+		if c.isSeenCorrectly(n, tables) {
 			n.seenByAll = true
+		} else {
+			allAgree = false
 		}
 	}
 	if !allAgree {
@@ -111,14 +111,14 @@ func (w *watch) newAgreement(c *cluster, tables memberTables) string {
 		return ""
 	}
 	w.nodesAgree, w.agreeSince = true, time.Now()
-	count, what := len(c.with(running)), "agree"
+	count, what := len(c.with(running)), "agree on who is alive"
 	switch {
 	case count == 0:
 		return "no node is running"
 	case count == 1:
 		return "only one node is running"
 	case c.isSplit():
-		what = "see only their side of the partition"
+		what = "see only the nodes in their reach"
 	}
 	return fmt.Sprintf("%d nodes %s, after %.3f s", count, what, time.Since(w.disagreeSince).Seconds())
 }
@@ -163,6 +163,12 @@ func (c *cluster) countObservers(subject *node) (count int) {
 	return count
 }
 
+// isSeenCorrectly reports whether all running nodes see subject in the correct
+// state, and that state is final.
+func (c *cluster) isSeenCorrectly(subject *node, tables memberTables) bool {
+	return subject.status != leaving && len(c.wrongObservers(subject, tables)) == 0
+}
+
 // wrongObservers returns the running nodes that do not see subject in the
 // correct state. A subject that is gone may also be missing from their tables,
 // and is dead for those that have missed its leave.
@@ -180,7 +186,7 @@ func (c *cluster) wrongObservers(subject *node, tables memberTables) (wrong []*n
 // expectedState returns the state in which node n should see another node
 // eventually.
 func (n *node) expectedState(other *node) string {
-	if other.wantState == "alive" && n.side != other.side { // a partition separates them
+	if other.wantState == "alive" && n.side != other.side { // they cannot reach each other
 		return "dead"
 	}
 	return other.wantState

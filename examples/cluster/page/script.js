@@ -12,8 +12,9 @@ const hints = [
   [null, "Open a status page to see what a node knows, and why."],
 ];
 
-// cutHint replaces them while the network is cut.
-const cutHint = "The network is cut. A side without a majority notices that late. Write a color on each side, and then press Heal.";
+// These hints replace them while some node is cut off.
+const partitionHint = "The network is partitioned. A side without a majority notices that late. Write a color on each side, and then press Heal.";
+const cableHint = "A node without a cable is slow to give up on the others. Write a color there and on another node. Heal plugs the cable in.";
 
 const pollTimeout = 5000, refusalTime = 5000; // in milliseconds
 
@@ -61,10 +62,18 @@ function secondHalf() {
   return first < 0 ? [] : cluster.nodes.map((_, i) => i + 1).slice(first);
 }
 
-const nextHint = () => cluster.partitioned ? cutHint : hints.find(([verb]) => !visit.used.includes(verb))[1];
+const isCut = () => cluster.nodes.some(node => node.side !== 0);
 
-function showHint() {
+// nextHint says why a color is gone, or else what to try next.
+function nextHint() {
+  if (cluster.losses) return cluster.losses.join(". ") + ".";
+  if (isCut()) return cluster.partitioned ? partitionHint : cableHint;
+  return hints.find(([verb]) => !visit.used.includes(verb))[1];
+}
+
+function showHeader() {
   const error = isStale ? "The program does not answer. Is it still running? This page keeps trying." : refusal;
+  write($("summary"), isStale ? "The picture is out of date." : cluster.summary);
   write($("hint"), error || nextHint());
   $("hint").classList.toggle("error", error !== "");
   document.body.classList.toggle("stale", isStale);
@@ -80,8 +89,8 @@ function showControls() {
   $("status").hidden = !hasProcess(node);
   for (const verb of commands) $(verb).disabled = !can(verb);
   for (const button of $("colors").querySelectorAll("button")) button.disabled = !can("write");
-  $("partition").disabled = cluster.partitioned || !secondHalf().length;
-  $("heal").disabled = !cluster.partitioned;
+  $("partition").disabled = isCut() || !secondHalf().length;
+  $("heal").disabled = !isCut();
 }
 
 // showTimes shows how long the latest failure of each kind took to become known.
@@ -111,7 +120,6 @@ function show() {
   showControls();
   showTimes();
   showEvents();
-  write($("summary"), cluster.summary);
 }
 
 // beginRun forgets an earlier run of the program.
@@ -146,7 +154,7 @@ async function watch() {
     lastPacket = packets.at(-1)?.number ?? lastPacket ?? 0;
     show();
   }
-  showHint();
+  showHeader();
 }
 
 for (const verb of commands) $(verb).onclick = () => run(verb, visit.selected + 1);
