@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/util/text"
@@ -189,8 +190,8 @@ func (s *serving) open(opts shards.Options, grace time.Duration, maySplit bool) 
 	if known := s.shards[opts.Name]; known != nil {
 		return known, known.checkSame(opts, grace)
 	}
-	if len(s.shards) >= maxOpenShards {
-		return nil, fmt.Errorf("cluster: shards %q: a node can open at most %d names", opts.Name, maxOpenShards)
+	if of := runner.Subject(opts.Name); len(s.shards) >= maxOpenShards {
+		return nil, fmt.Errorf("cluster: %v: a node can open at most %d %s", of, maxOpenShards, of.Say("names", "KVs and names of OpenShards together"))
 	}
 	opts.Process = s.node.store.Process
 	sh := &Shards{node: s.node, count: opts.Count, grace: grace, runner: s.group.Open(opts, grace, s.node.shardsTime)}

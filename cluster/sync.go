@@ -174,7 +174,7 @@ func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
 	if space == nil || n.haveAllExited(ctx, holders) {
 		return nil
 	}
-	return fmt.Errorf("%w of %q: the members that could are %s", ErrNotConfirmed, space.Name, n.adviseOnUnreachable(holders))
+	return fmt.Errorf("%w of %s: the members that could are %s", ErrNotConfirmed, quoteMap(space.Name), n.adviseOnUnreachable(holders))
 }
 
 // unreached calls replica.Member.Unreached.
@@ -312,7 +312,7 @@ func (n *Node) checkHandedOver(ticket *replica.Ticket, isMember bool) error {
 	case space == nil:
 		return n.checkKept(ticket)
 	case !isMember || len(awaited) == 0 || !n.haveAllExited(n.stopping, awaited):
-		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
+		return fmt.Errorf("%w of %s", ErrNotConfirmed, quoteMap(space.Name))
 	}
 	return nil
 }

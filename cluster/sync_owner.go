@@ -65,7 +65,7 @@ func (h *handle) awaitMajority(ctx context.Context, voters []string, confirm con
 		return ticket.Waiting() == nil
 	})
 	if err == nil && !confirmed {
-		err = fmt.Errorf("%w of %q: most of the voters %q close, or have not opened it", ErrNotConfirmed, h.space.Name, voters)
+		err = fmt.Errorf("%w of %s: most of the voters %q close, or have not opened it", ErrNotConfirmed, quoteMap(h.space.Name), voters)
 	}
 	return err
 }

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"strings"
 	"time"
@@ -36,7 +35,7 @@ func (n *Node) keepUnknown(ctx context.Context, name string, typ reflect.Type, s
 		if err := n.checkRemoved(ctx, name, stored, doubt.Without); err != nil {
 			return "", fmt.Errorf("%w as %v: %v; %w. Declare the field in the type, or erase it with Put", ErrUndecodable, typ, doubt, err)
 		}
-		n.log.Warn("removed field", "Update drops a field that no member reads", slog.String("map", name), logging.Error(doubt))
+		n.log.Warn("removed field", "Update drops a field that no member reads", mapAttr("map", name), logging.Error(doubt))
 		stored = doubt.Without
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
@@ -83,18 +84,20 @@ func (n *Node) reportWaits() {
 // that some would start on this node otherwise.
 func (n *Node) shardsWait(s *Shards) (isHeld bool, reason error) {
 	name := s.runner.Options().Name
+	of := runner.Subject(name)
+	waits := fmt.Sprintf("the %v %s", of, of.Say("wait", "waits"))
 	switch h, isHeld := n.serving.successions.holdupOf(name); {
 	case len(h.Absent) > 0:
-		return isHeld, fmt.Errorf("the shards %q wait for members that ran longer and may have newer state: %s. "+
+		return isHeld, fmt.Errorf("%s for members that ran longer and may have newer state: %s. "+
 			"Start these members, or check the network to them. To give their state up instead, %s",
-			name, someNames(h.Absent), adviseRemoval(&n.conf, n.Self().Addr.String(), h.Absent))
+			waits, someNames(h.Absent), adviseRemoval(&n.conf, n.Self().Addr.String(), h.Absent))
 	case len(h.Sources) > 0:
-		return isHeld, fmt.Errorf("the shards %q wait until the newer maps of %s have arrived "+
-			"(if that does not end, check the network and Options.MaxBytes)", name, someNames(h.Sources))
+		return isHeld, fmt.Errorf("%s until the newer maps of %s have arrived "+
+			"(if that does not end, check the network and Options.MaxBytes)", waits, someNames(h.Sources))
 	case len(h.Seeds) > 0:
-		return isHeld, fmt.Errorf("the shards %q wait for a majority of the seeds, because this member's data directory is new, "+
+		return isHeld, fmt.Errorf("%s for a majority of the seeds, because this member's data directory is new, "+
 			"and a stopped seed may have their state. No member runs at %s. Start these seeds, or remove them from Options.Seeds. "+
-			"To give their state up instead, set Config.MayStartEmpty without StrictBootstrap", name, someNames(h.Seeds))
+			"To give their state up instead, set Config.MayStartEmpty without StrictBootstrap", waits, someNames(h.Seeds))
 	}
 	return false, nil
 }

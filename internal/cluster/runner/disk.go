@@ -14,10 +14,7 @@ package runner
 // A hang takes 10 seconds to notice, so a KV's owner does not wait for this rule: it
 // asks a further voter in place of its own disk.
 
-import (
-	"log/slog"
-	"time"
-)
+import "time"
 
 // Disk is what a member announces about its disk.
 type Disk uint8
@@ -105,8 +102,8 @@ func (s *Shards) reviewDisk() {
 	s.yields.Store(d.yields)
 	s.announceRuns()
 	if d.yields && s.isOffered.Load() {
-		go s.group.opts.Log.Warn("disk of shards "+s.opts.Name, "other members take the shards until this node's disk has recovered", // a log may block
-			slog.String("shards", s.opts.Name))
+		msg := s.subject().Say("other members take the shards", "other voters take the keys of a KV") + " until this node's disk has recovered"
+		go s.group.opts.Log.Warn("disk of shards "+s.opts.Name, msg, s.subject().attr()) // a log may block
 	}
 }
 

@@ -33,11 +33,14 @@ func (g *Group) CheckWrite(now time.Duration) (version uint64, err error) {
 }
 
 func (s *Shards) checkWrite(fence *shards.Fence, now time.Duration) (version uint64, err error) {
-	if now >= fence.Until {
-		return 0, fmt.Errorf("%w: a callback or handler of %q has outlived its lease, so this node changes no map until that returns",
-			ErrShardLost, s.opts.Name)
+	if now < fence.Until {
+		return fence.Version(now), nil
 	}
-	return fence.Version(now), nil
+	if _, isKV := s.subject().KV(); isKV {
+		return 0, lostError(fmt.Sprintf("cluster: a call of the %v has outlived its owner's lease", s.subject()))
+	}
+	return 0, fmt.Errorf("%w: a callback or handler of %q has outlived its lease, so this node changes no map until that returns",
+		ErrShardLost, s.opts.Name)
 }
 
 // AwaitOverdue is for a write that CheckWrite has refused. It gives the overdue shards

@@ -65,6 +65,14 @@ var endCauses = [...]error{
 	shards.Paused:     lostError("cluster: the process was paused"),
 }
 
+// endCause returns one of endCauses. Of those that a KV's user sees, one names shards.
+func endCause(of Subject, reason shards.Reason) error {
+	if _, isKV := of.KV(); isKV && reason == shards.Superseded {
+		return lostError("cluster: another member has served the same keys")
+	}
+	return endCauses[reason]
+}
+
 // run holds the arguments of Shards.Run.
 type run struct {
 	shards        *Shards
@@ -135,7 +143,7 @@ func (js *jobs) start(r *run, start shards.Start) {
 func (js *jobs) end(end shards.End) {
 	js.mu.Lock()
 	defer js.mu.Unlock()
-	cause := endCauses[end.Reason]
+	cause := endCause(Subject(js.name), end.Reason)
 	isPlanned := end.Reason.IsPlanned()
 	hasInterrupted := false
 	for shard := range end.Shards.All {
@@ -150,8 +158,15 @@ func (js *jobs) end(end shards.End) {
 		js.stopLocked(j, cause)
 	}
 	if hasInterrupted { // on a goroutine, because a log that blocks must not delay the next step
-		go js.log.Warn(cause.Error(), "shards end", slog.String("shards", js.name), slog.String("cause", cause.Error()))
+		go js.logEnd(end.Reason)
 	}
+}
+
+// logEnd logs that shards have ended without a planned move.
+func (js *jobs) logEnd(reason shards.Reason) {
+	of := Subject(js.name)
+	cause := endCause(of, reason).Error()
+	js.log.Warn(cause, of.Say("shards end", "this node stops serving keys of a KV"), of.attr(), slog.String("cause", cause))
 }
 
 // stopLocked stops the admission of a shard, and ends its context when the
@@ -359,7 +374,9 @@ func (js *jobs) problem() string {
 			hanging = append(hanging, shard)
 		}
 	}
-	switch {
+	switch _, isKV := Subject(js.name).KV(); {
+	case isKV && len(hanging)+len(serving) > 0:
+		return "some keys cannot move, because calls for them do not return"
 	case len(hanging) > 0:
 		return fmt.Sprintf("%d cannot move, such as shard %d, because their function does not return although its context has ended", len(hanging), slices.Min(hanging))
 	case len(serving) > 0:

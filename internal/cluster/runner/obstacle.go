@@ -25,6 +25,7 @@ type situation struct {
 	isFull        bool // the fetch has stalled, and the store has no room for it
 	hasLease      bool // or needs none; for a client, most voters are members
 	getsNoPackets bool
+	awaitsNewest  bool // some member may have newer state; only for a KV with voters
 
 	conflict string // see voters.conflict
 
@@ -42,30 +43,32 @@ func (s *Shards) situationLocked() situation {
 	return situation{
 		view: s.view, voters: s.voters, conflict: s.voters.conflict(s.view, s.machine.Conflicts()), running: running, late: late,
 		isInRun: s.run != nil, isWaiting: !s.machine.Waiting().Empty(), isFetching: s.machine.IsFetching(),
-		isFull:   s.isFull.Load(),
-		isHeld:   s.machine.IsFetching() && s.host.AwaitsNewest(s.opts.Name),
-		isClient: s.isClient(), hasLease: hasLease, getsNoPackets: s.host.GetsNoPackets(),
+		isFull:       s.isFull.Load(),
+		isHeld:       s.machine.IsFetching() && s.host.AwaitsNewest(s.opts.Name),
+		awaitsNewest: s.opts.OnlyVotersRun && s.host.AwaitsNewest(s.opts.Name),
+		isClient:     s.isClient(), hasLease: hasLease, getsNoPackets: s.host.GetsNoPackets(),
 	}
 }
 
 // obstacle says why the shards that wait have not started. It is never "".
 func (s situation) obstacle() string {
 	isNoVoter := func(name string) bool { return !slices.Contains(s.voters.names, name) }
+	say := s.voters.subject().Say
 	switch voters := s.voters.obstacle(s.view); {
 	case s.getsNoPackets:
 		return "the node has not received any packet"
 	case s.conflict != "":
 		return s.conflict
 	case len(s.running) > 0:
-		return "they have not ended on " + someNames(s.running)
+		return say("they have not ended on ", "calls for these keys still run on ") + someNames(s.running)
 	case s.isHeld:
-		return "they wait for a member that may have newer state"
+		return say("they wait for a member that may have newer state", "it waits for a member that may have newer data")
 	case s.isFetching && s.voters.tooBlank(s.view) != "":
 		return s.voters.tooBlank(s.view)
 	case s.isFull && voters == "" && s.hasLease:
-		return noRoom
+		return say(noRoom, kvNoRoom)
 	case s.isFetching && len(s.late) == 0:
-		return "the changes of maps have not arrived from all members"
+		return say("the changes of maps have not arrived from all members", "the latest changes have not arrived from the other members")
 	case voters != "":
 		return voters
 	case !s.hasLease:
@@ -75,7 +78,7 @@ func (s situation) obstacle() string {
 	case len(s.late) > 0:
 		return "these members do not answer or list other members: " + someNames(s.late)
 	}
-	return "another member bids for them, or the cluster has only just started"
+	return say("another member bids for them", "another member bids for the keys") + ", or the cluster has only just started"
 }
 
 // quorumObstacle implements placement.

@@ -24,7 +24,8 @@ func (s *Shards) withRefusalLocked(problem string) string {
 	if !s.isOverdue() || time.Since(s.fencedAt) < s.opts.ProbeInterval || !s.hasMaps() {
 		return problem
 	}
-	const refusal = "a callback or handler has outlived its lease, so this node refuses all changes of maps and takes no shards until that returns"
+	refusal := s.subject().Say("a callback or handler has outlived its lease, so this node refuses all changes of maps and takes no shards until that returns",
+		"a call has outlived its lease, so this node takes no keys until that returns")
 	if problem == "" {
 		return refusal
 	}

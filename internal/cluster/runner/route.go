@@ -60,6 +60,9 @@ type placement interface {
 	// quorumObstacle says why the voters keep a shard from running on its owner, which
 	// may be "". It returns "" if they do not seem to.
 	quorumObstacle(owner string) string
+	// unserved returns the error for a call of a KV that has waited until ctx ended.
+	// owner may be "".
+	unserved(ctx context.Context, owner string, isSilent bool) error
 }
 
 func newRouter(o shards.Options, members roster, link routeLink, local placement, a *admission) *router {
@@ -92,6 +95,9 @@ func (e *CallError) Error() string { return e.Member + ": " + e.Err.Error() }
 // call implements Shards.Call.
 func (r *router) call(ctx context.Context, req Request) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
+		if _, isKV := Subject(r.name).KV(); isKV {
+			return nil, &UnservedError{Subject: Subject(r.name), Reason: "its context has ended", Cause: err}
+		}
 		return nil, fmt.Errorf("%w: %w", ErrNotAdmitted, err)
 	}
 	// The pauses grow slowly, so that a request waits little longer than its
@@ -303,15 +309,20 @@ func (r *router) redirection(ctx context.Context, key string, isHeldUp bool) *Me
 
 // notAdmitted returns the error for a request that has waited until ctx ended.
 func (r *router) notAdmitted(ctx context.Context, key, query string) error {
-	owner := r.local.Owner(key)
-	if owner == nil {
+	member := ""
+	if owner := r.local.Owner(key); owner != nil {
+		member = cmp.Or(r.incumbents.of(key), owner.Name)
+	}
+	if _, isKV := Subject(r.name).KV(); isKV {
+		return r.local.unserved(ctx, member, r.isSilent(surveyID{member, query}))
+	}
+	if member == "" {
 		why := ""
 		if obstacle := r.local.quorumObstacle(""); obstacle != "" {
 			why = ", and " + obstacle
 		}
 		return fmt.Errorf("%w: no member takes the shards %q%s: %w", ErrNotAdmitted, r.name, why, ctx.Err())
 	}
-	member := cmp.Or(r.incumbents.of(key), owner.Name)
 	why := "where it does not run or its function is not ready for the request"
 	switch obstacle := r.local.quorumObstacle(member); {
 	case obstacle != "":

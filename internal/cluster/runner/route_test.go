@@ -183,3 +183,6 @@ func TestAwaitCalls(t *testing.T) {
 		}
 	})
 }
+
+// unserved is only for a KV, whose tests are in package kvtest.
+func (*routeTest) unserved(context.Context, string, bool) error { return nil }

@@ -2,7 +2,6 @@ package kvtest
 
 import (
 	"errors"
-	"io"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -28,6 +27,7 @@ type fleet struct {
 	*memberlisttest.Network
 	t     *testing.T
 	disks map[string]*disktest.FS // by member, for those with Options.Dir
+	log   *sharedLog
 }
 
 func run(t *testing.T, f func(*testing.T, *fleet)) {
@@ -35,14 +35,14 @@ func run(t *testing.T, f func(*testing.T, *fleet)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := testbed.Network(t, memberlisttest.WithSeed(longtest.Seed(t)))
 		network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
-		f(t, &fleet{network, t, make(map[string]*disktest.FS)})
+		f(t, &fleet{network, t, make(map[string]*disktest.FS), new(sharedLog)})
 	})
 }
 
 // node creates a node, which the test's end closes.
 func (f *fleet) node(name string, opts cluster.Options) *cluster.Node {
 	conf, transport := memberlist.DefaultLANConfig(), f.Transport(name)
-	conf.Name, conf.Transport, conf.LogOutput = name, transport, io.Discard
+	conf.Name, conf.Transport, conf.LogOutput = name, transport, f.log
 	if opts.Dir != "" {
 		if f.disks[name] == nil {
 			f.disks[name] = disktest.New()
