@@ -85,11 +85,18 @@ func (n *Node) answerReads(_ context.Context, _, request string) (bool, error) {
 
 // typeOfValues is like typeOfMap, but returns the program's type for the map of a KV.
 func (n *Node) typeOfValues(mapName string) reflect.Type {
-	name, isKV := kv.NameOf(mapName)
-	n.kvs.opening.Lock()
-	defer n.kvs.opening.Unlock()
-	if s := n.kvs.byName[name]; isKV && s != nil {
-		return s.typ
+	if name, isKV := kv.NameOf(mapName); isKV {
+		return n.typeOfKV(name)
 	}
 	return n.typeOfMap(mapName)
+}
+
+// typeOfKV returns the type with which the program has opened a KV, or nil.
+func (n *Node) typeOfKV(name string) reflect.Type {
+	n.kvs.opening.Lock()
+	defer n.kvs.opening.Unlock()
+	if s := n.kvs.byName[name]; s != nil {
+		return s.typ
+	}
+	return nil
 }

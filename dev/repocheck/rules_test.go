@@ -125,6 +125,7 @@ var allowedImports = map[string][]string{
 	"core/direct":      {"util/hashing"},
 	"core/outbox":      {"core/swim", "core/wire"},
 	"core/zone":        {"util/hashing"},
+	"cluster/admin":    {"cluster/kv", "cluster/majority"},
 	"cluster/kv":       {"cluster/field"},
 	"cluster/codec":    {"util/text"},
 	"cluster/entries":  {"util/hashing"},

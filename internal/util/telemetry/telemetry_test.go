@@ -258,7 +258,7 @@ func TestTotals(t *testing.T) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
 	for i := range rttBuckets - 1 {
-		if bucket(BucketBound(i)) != i || bucket(BucketBound(i)+1) != i+1 {
+		if Bucket(BucketBound(i)) != i || Bucket(BucketBound(i)+1) != i+1 {
 			t.Errorf("the bound of bucket %d is %v", i, BucketBound(i))
 		}
 	}

@@ -30,13 +30,13 @@ func (r *Recorder) RTT(d time.Duration) {
 	if r == nil {
 		return
 	}
-	r.rtt[bucket(d)].Add(1)
+	r.rtt[Bucket(d)].Add(1)
 	r.rttSum.Add(int64(d))
 }
 
-// bucket returns the number of the bucket for a duration: the first one whose
+// Bucket returns the number of the bucket for a duration: the first one whose
 // upper bound is at least d.
-func bucket(d time.Duration) int {
+func Bucket(d time.Duration) int {
 	if d <= firstBucket {
 		return 0
 	}
