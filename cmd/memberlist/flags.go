@@ -17,6 +17,7 @@ import (
 var (
 	clusterFlags = []string{"label", "key-file", "tcp", "tls-ca", "tls-cert", "tls-key", "timeout"}
 	filterFlags  = []string{"state", "name", "meta"}
+	mapFlags     = slices.Concat(clusterFlags, []string{"kind"})
 )
 
 // flags returns the flags, which store their values in r.
@@ -33,10 +34,11 @@ func (r *request) flags() *flag.FlagSet {
 	flags.Var(onceFlag{&r.filter.name}, "name", "members, watch: only members whose name matches this `pattern`, such as 'web-*'")
 	flags.Var(onceFlag{&r.filter.meta}, "meta", "members, watch: only members whose metadata or tags contain this `text`")
 	flags.Var(onceFlag{&r.near}, "near", "members: sort by the estimated round trip from the member with this `name`")
-	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer (default 5s), or to download a map (default 1m)")
+	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer (default 5s), to call a KV (default 10s), or to download a map (default 1m)")
 	flags.Func("ttl", "put: `time` after which the key expires; 0 means never (default: keep its TTL)", r.setTTL)
 	flags.Var(onceFlag{&r.valueFile}, "value-file", "put: `file` whose bytes are the value; - is standard input")
-	flags.BoolVar(&r.force, "force", false, "put: store a value that does not fit the members' type")
+	flags.BoolVar(&r.force, "force", false, "put: store a value that does not fit the members' type; get: read a KV's replica, which may be stale")
+	flags.Var(onceFlag{&r.kind}, "kind", "maps, get, put, delete: the `kind` of MAP, map or kv, if both have that name")
 	flags.BoolVar(&r.raw, "raw", false, "get: print only the value, byte for byte")
 	flags.BoolVar(&r.json, "json", false, "print JSON")
 	return flags

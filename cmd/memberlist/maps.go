@@ -2,6 +2,7 @@ package main
 
 // This file has the commands maps, get, put and delete. They open a map with the
 // type string, whose values are the stored bytes, whatever type the members use.
+// kv.go has their calls of a KV.
 
 import (
 	"context"
@@ -13,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/cluster/admin"
 	"github.com/memberlist/memberlist/internal/cluster/kv"
 )
 
@@ -30,7 +32,7 @@ func listMaps(ctx context.Context, r *request) error {
 	if len(r.args) == 1 {
 		return r.printCatalog(r.readCatalog(ctx, node))
 	}
-	entries, err := r.readMap(ctx, node, r.args[1])
+	entries, err := r.readAll(ctx, node)
 	if err != nil {
 		return err
 	}
@@ -40,41 +42,90 @@ func listMaps(ctx context.Context, r *request) error {
 	return r.printEntries(entries)
 }
 
-// getKey prints a key. The arguments are an address, a map and the key.
+// readAll returns the entries of the map or KV in the arguments, sorted by key.
+func (r *request) readAll(ctx context.Context, node *cluster.Node) ([]cluster.EntryInfo, error) {
+	switch _, isKV, err := r.findKV(ctx, node); {
+	case err != nil:
+		return nil, err
+	case isKV || r.kind == kindKV:
+		return r.readKV(ctx, node, r.args[1])
+	}
+	return r.readMap(ctx, node, r.args[1])
+}
+
+// getKey prints a key. The arguments are an address, a map or KV, and the key.
 func getKey(ctx context.Context, r *request) error {
-	name, key := r.args[1], r.args[2]
 	node, err := r.visit(ctx)
 	if err != nil {
 		return err
 	}
-	entries, err := r.readMap(ctx, node, name)
-	if err != nil {
+	e, ok, err := r.lookUp(ctx, node, r.args[1], r.args[2])
+	switch {
+	case err != nil:
 		return err
-	}
-	e, ok := findEntry(entries, key)
-	if !ok && new(r.readCatalog(ctx, node)).has(kindKV, name) { // a map of that name may have hidden it
-		if entries, err = r.readKV(ctx, node, name); err != nil {
-			return err
-		}
-		e, ok = findEntry(entries, key)
-	}
-	if !ok {
-		return fmt.Errorf("%q has no key with this name", name) // it can be a secret
-	}
-	if r.raw {
+	case !ok:
+		return fmt.Errorf("%q has no key with this name", r.args[1]) // it can be a secret
+	case r.raw:
 		_, err := io.WriteString(r.out, e.Value)
 		return err
 	}
 	return r.printEntry(e)
 }
 
+// lookUp returns the entry of a key in a map or else in the KV of that name.
+func (r *request) lookUp(ctx context.Context, node *cluster.Node, name, key string) (_ cluster.EntryInfo, ok bool, _ error) {
+	store, isKV, err := r.findKV(ctx, node)
+	if err != nil {
+		return cluster.EntryInfo{}, false, err
+	}
+	if !isKV && r.kind != kindKV {
+		entries, err := r.readMap(ctx, node, name)
+		if e, ok := findEntry(entries, key); ok || err != nil || store == nil {
+			return e, ok, err
+		}
+	}
+	if store != nil && !r.force {
+		e, ok, err := store.get(ctx, key)
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = withHint(err, "-force reads the replicas that are left, which may be stale.")
+		}
+		return e, ok, err
+	}
+	entries, err := r.readKV(ctx, node, name)
+	e, ok := findEntry(entries, key)
+	return e, ok, err
+}
+
 // putKey sets a key, and prints it. The arguments are those of getKey, and the
 // value unless -value-file has it.
 func putKey(ctx context.Context, r *request) error {
-	name, key := r.args[1], r.args[2]
+	node, err := r.visit(ctx)
+	if err != nil {
+		return err
+	}
+	var written cluster.EntryInfo
+	switch store, isKV, notOpened := r.findKV(ctx, node); {
+	case notOpened != nil:
+		return notOpened
+	case isKV:
+		written, err = store.put(ctx, r.args[2])
+	default:
+		written, err = r.putInMap(ctx, node, r.args[1], r.args[2])
+	}
+	if err != nil {
+		return err
+	}
+	if r.isTerminal && !r.json && len(written.Value) > maxEcho {
+		written.Value = fmt.Sprintf("(%d bytes)", len(written.Value))
+	}
+	return r.printEntry(written)
+}
+
+// putInMap sets a key to the value of the request, and returns its entry.
+func (r *request) putInMap(ctx context.Context, node *cluster.Node, name, key string) (cluster.EntryInfo, error) {
 	written := cluster.EntryInfo{Key: key, Value: r.value}
-	err := r.write(ctx, name, func(node *cluster.Node, m *cluster.Map[string]) error {
-		value, err := r.valueFor(ctx, node, name)
+	err := r.write(ctx, node, name, func(m *cluster.Map[string]) error {
+		value, err := r.valueFor(ctx, node, admin.Value{Map: []byte(name)})
 		if err != nil {
 			return err
 		}
@@ -84,13 +135,7 @@ func putKey(ctx context.Context, r *request) error {
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	if r.isTerminal && !r.json && len(written.Value) > maxEcho {
-		written.Value = fmt.Sprintf("(%d bytes)", len(written.Value))
-	}
-	return r.printEntry(written)
+	return written, err
 }
 
 // put writes a value. Without -ttl it keeps the key's TTL, so that repairing a
@@ -106,11 +151,11 @@ func (r *request) put(m *cluster.Map[string], key, value string) error {
 // no error, so that the command can be retried.
 func deleteKey(ctx context.Context, r *request) error {
 	name, key := r.args[1], r.args[2]
-	existed := false
-	err := r.write(ctx, name, func(_ *cluster.Node, m *cluster.Map[string]) error {
-		_, existed = m.Get(key)
-		return m.Delete(key)
-	})
+	node, err := r.visit(ctx)
+	if err != nil {
+		return err
+	}
+	existed, err := r.delete(ctx, node, name, key)
 	switch {
 	case err != nil:
 		return err
@@ -120,6 +165,26 @@ func deleteKey(ctx context.Context, r *request) error {
 		fmt.Fprintf(r.notes, "memberlist: %q had no key with this name\n", name)
 	}
 	return nil
+}
+
+// delete deletes a key of a map or KV, and reports whether it had a value.
+func (r *request) delete(ctx context.Context, node *cluster.Node, name, key string) (existed bool, _ error) {
+	store, isKV, err := r.findKV(ctx, node)
+	switch {
+	case err != nil:
+		return false, err
+	case isKV:
+		return store.delete(ctx, key)
+	case store != nil: // success would be taken for the end of a session or lock there
+		if _, isInKV, _ := store.get(ctx, key); isInKV {
+			return false, withHint(fmt.Errorf("the KV %q has this key", name), "Nothing was written. Pass -kind kv or -kind map.")
+		}
+	}
+	err = r.write(ctx, node, name, func(m *cluster.Map[string]) error {
+		_, existed = m.Get(key)
+		return m.Delete(key)
+	})
+	return existed, err
 }
 
 // visit joins the cluster until the command ends.
@@ -179,7 +244,7 @@ func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) 
 		return entries, nil
 	}
 	switch c := r.readCatalog(ctx, node); {
-	case c.has(kindKV, name): // an emptied map of that name must not hide it
+	case c.has(kindKV, name) && r.kind == "": // an emptied map of that name must not hide it
 		return r.readKV(ctx, node, name)
 	case c.has(kindMap, name):
 		return entriesOf(node, kindMap), nil
@@ -191,17 +256,23 @@ func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) 
 	}
 }
 
-// readKV returns the entries of a KV, sorted by key.
+// readKV returns the entries of a KV, sorted by key. They come from the replicas that
+// answer, which need not be a majority.
 func (r *request) readKV(ctx context.Context, node *cluster.Node, name string) ([]cluster.EntryInfo, error) {
 	err := r.download(ctx, node, name, waitFor(cluster.OpenMap[string](node, kv.MapName(name))))
-	return entriesOf(node, kindKV), err
+	entries := entriesOf(node, kindKV)
+	if err == nil && len(entries) == 0 {
+		if c := r.readCatalog(ctx, node); !c.has(kindKV, name) {
+			return nil, errors.Join(fmt.Errorf("no member stores the KV %q", name), c.missing)
+		}
+	}
+	return entries, err
 }
 
-// write joins the cluster, changes a map, and waits until a member confirms that.
-func (r *request) write(ctx context.Context, name string, change func(*cluster.Node, *cluster.Map[string]) error) error {
-	node, err := r.visit(ctx)
-	if err != nil {
-		return err
+// write changes a map, and waits until a member confirms that.
+func (r *request) write(ctx context.Context, node *cluster.Node, name string, change func(*cluster.Map[string]) error) error {
+	if r.kind == kindKV {
+		return withOutcome(errKVNotOpen(name))
 	}
 	m, err := r.openMap(ctx, node, name)
 	if err != nil {
@@ -211,9 +282,8 @@ func (r *request) write(ctx context.Context, name string, change func(*cluster.N
 	if m.Len() == 0 {
 		switch c := r.readCatalog(ctx, node); {
 		case c.has(kindMap, name):
-		case c.has(kindKV, name):
-			return withHint(fmt.Errorf("%q is a KV, whose keys only their owners may change", name),
-				"Nothing was written. Change the key through your program.")
+		case c.has(kindKV, name) && r.kind == "":
+			return withOutcome(errKVNotOpen(name))
 		default:
 			notFound = c.notFound(name)
 			if c.missing == nil { // otherwise only a confirmation can tell
@@ -224,7 +294,7 @@ func (r *request) write(ctx context.Context, name string, change func(*cluster.N
 	if err := ctx.Err(); err != nil { // Close would deliver the change
 		return err
 	}
-	if err := change(node, m); err != nil {
+	if err := change(m); err != nil {
 		return err
 	}
 	if err := r.confirm(ctx, node); err != nil {

@@ -3,8 +3,10 @@ package upgradetest
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +28,7 @@ func TestKVUpgradeAndBack(t *testing.T) {
 	for _, name := range all {
 		k.awaitRole(name, true)
 	}
+	k.repair()
 	for i, name := range slices.Concat(all, all) {
 		isUpgrade, program := i < len(all), old
 		if isUpgrade {
@@ -66,6 +69,25 @@ func (k *counts) add(m *member) {
 		}
 	}
 	time.Sleep(100 * time.Millisecond) // saves CPU time
+}
+
+// repair sets and deletes counts with the current command, while all members run the release.
+func (k *counts) repair() {
+	program := build(k.t, "cmd/memberlist")
+	want := func(text, command string, args ...string) {
+		flags := []string{command, "-label", fmt.Sprint(os.Getpid(), " counting"), "-timeout", patience.String(), k.members["a"].address, "counts"}
+		if out, err := exec.Command(program, append(flags, args...)...).CombinedOutput(); !strings.Contains(string(out), text) {
+			k.t.Errorf("%s %q: %s, %v", command, args, out, err)
+		}
+	}
+	k.add(k.members["a"])
+	want("run 0.18.0", "put", "0", "100")
+	for _, key := range []string{"1", "2", "3", "4"} { // they have different owners
+		want("100", "put", "-force", key, "100")
+		k.confirmed[key] = 100
+	}
+	want(`"existed":true`, "delete", "-json", "5")
+	k.confirmed["5"] = 0
 }
 
 // end stops or kills a member.
