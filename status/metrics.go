@@ -37,7 +37,7 @@ func Metrics(list *memberlist.Memberlist) []Metric {
 	s := list.Stats()
 	all := slices.Concat(memberMetrics(&s), problemMetrics(list, &s), trafficMetrics(&s))
 	if node := cluster.NodeOf(list); node != nil {
-		all = slices.Concat(all, clusterMetrics(node), storeMetrics(node.InspectStore()), shardMetrics(node))
+		all = slices.Concat(all, clusterMetrics(node), storeMetrics(node.InspectStore()), shardMetrics(node), kvMetrics(list))
 	}
 	return all
 }

@@ -279,6 +279,25 @@ function shardCard(s) {
   return card;
 }
 
+// kvCard shows the voters of a KV, and whether each may be restarted. A page that is
+// out of date hides these answers.
+const kvCards = keyed(name => Object.assign(el("section", "card kv", el("div", "bar", el("h2", "", `KV “${name}”`), el("span", "any verdict")), el("ul")),
+  {voters: keyed(voter => el("li", "", el("span", "dot"), button(voter, () => details(voter)), el("span", "any"), el("span", "soft any verdict")))}));
+function kvCard(k) {
+  const card = kvCards.get(k.name, k.name), [bar, voters] = card.children, spare = k.voters.filter(v => v.may_restart).map(v => v.name);
+  text(bar.lastChild, !k.voters.length ? "It has no voters." : k.may_restart ? "Any one voter may be restarted now." :
+    spare.length ? `Only ${spare.join(" or ")} may be restarted now.` : "No voter is known to be safe to restart now.");
+  arrange(voters, k.voters.map(v => {
+    const li = card.voters.get(v.name, v.name), [dot, , state, restart] = li.children;
+    dot.className = "dot " + (v.state === "ready" ? "alive" : v.state === "absent" ? "dead" : "suspect");
+    text(state, v.state); text(restart, v.may_restart ? "may be restarted" : "do not restart: " + v.reason);
+    return li;
+  }));
+  voters.hidden = !k.voters.length;
+  card.voters.next();
+  return card;
+}
+
 const events = keyed(h => el("li", "", el("span", "soft mono"), h.member ? button(h.member, () => details(h.member)) : el("b"), el("span", "any", h.text)));
 function history(d) {
   const seen = new Map(); // equal entries get different keys
@@ -359,7 +378,8 @@ function render() {
   stat(3, "Dropped", short(d.dropped), "in total", s.drops, n => short(n) + " in 10 s");
   members(d); comparison(d); groupings(d); map(d); history(d); backlog(d.stats.Queued || {}); store(d.store); sections(d);
   arrange($("shards"), (d.shards || []).map(shardCard));
-  shardCards.next();
+  arrange($("kvs"), (d.kvs || []).map(kvCard));
+  shardCards.next(); kvCards.next();
 }
 
 // locate returns the address of this page with further parameters. A proxy may have

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
 // shards is a cluster.ShardsInfo on the page.
@@ -28,9 +29,12 @@ type move struct {
 	Shards int       `json:"shards"`
 }
 
-// shardsOf returns the open shards of a node.
-func shardsOf(node *cluster.Node) (all []shards) {
+// shardsOf returns the open shards of a node, except those that its KVs are made of.
+func shardsOf(node *cluster.Node, kvs []kvStore) (all []shards) {
 	for _, info := range node.InspectShards() {
+		if slices.ContainsFunc(kvs, func(k kvStore) bool { return info.Name == runner.KVPrefix+k.Name }) {
+			continue
+		}
 		s := shards{
 			Name: info.Name, Count: len(info.Owners), Owners: make(map[string][]int), Moves: []move{},
 			Running: len(info.Running), Ending: len(info.Ending), Waiting: len(info.Waiting),

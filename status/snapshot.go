@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -34,6 +35,7 @@ type snapshot struct {
 	Samples  samples        `json:"samples"`
 	Sections []sectionRows  `json:"sections,omitempty"`
 	Shards   []shards       `json:"shards,omitempty"`
+	KVs      []kvStore      `json:"kvs,omitempty"`
 	Store    *store         `json:"store,omitempty"`
 	Page     string         `json:"page,omitempty"` // probable URL of the page of a member, with HOST for its IP address
 
@@ -65,13 +67,14 @@ type entry struct {
 
 // snapshot returns the current data of the page, except the fields that only the
 // JSON has: Sections, Shards, Store and Page.
-func (h *handler) snapshot() *snapshot {
+func (h *handler) snapshot(ctx context.Context) *snapshot {
+	kvs := kvsOf(ctx, h.list) // first, because it can wait
 	stats, self := h.list.Stats(), h.list.LocalNode()
 	s := &snapshot{
 		Node: self.Name, Address: self.Address(), Time: time.Now(), Start: stats.Start,
 		Ready: stats.Ready, Health: stats.HealthScore, Counts: make(map[string]int),
 		RTT: stats.RTT.Quantile(0.5).Microseconds(), Samples: h.samples.list(&stats),
-		History: []entry{}, Problems: []problem{},
+		History: []entry{}, Problems: []problem{}, KVs: kvs,
 	}
 	for state, n := range stats.Members {
 		s.Counts[state.String()] = n
@@ -108,6 +111,9 @@ func (s *snapshot) writeTable(w io.Writer) {
 	}
 	if waiting := s.Stats.Queued["outbox"]; waiting > 0 {
 		fmt.Fprintf(table, "\nmessages in the Outbox: %d\n", waiting)
+	}
+	for _, k := range s.KVs {
+		k.writeVoters(table)
 	}
 	for _, p := range s.Problems {
 		fmt.Fprintf(table, "\n%s  %s %s: %s\n", p.Time.Format(time.DateTime), p.Severity, p.Code, text.Printable(p.Text))

@@ -59,7 +59,9 @@ type handler struct {
 //
 // Behind a proxy that changes the path, "?get=json" and "?get=explain&member=b"
 // select the same routes. Durations in the JSON are in microseconds, but in
-// nanoseconds below "stats". /compare asks up to 100 members.
+// nanoseconds below "stats". /compare asks up to 100 members. For the page and
+// the JSON, the node asks the voters of its KVs, and waits up to 1.5 seconds for
+// one that has just failed.
 //
 // The page filters and groups the members by zone, by tags, and by metadata
 // that is a JSON object or has the form "role=web zone=a". If names collide,
@@ -130,15 +132,15 @@ func (h *handler) servePage(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	s := h.snapshot()
+	s := h.snapshot(r.Context())
 	s.writeTable(w)
 }
 
 func (h *handler) serveJSON(w http.ResponseWriter, r *http.Request) {
-	s := h.snapshot()
+	s := h.snapshot(r.Context())
 	s.Sections, s.Page = h.sections.current(), pageOfMember(r)
 	if node := cluster.NodeOf(h.list); node != nil {
-		s.Shards, s.Store = shardsOf(node), storeOf(node)
+		s.Shards, s.Store = shardsOf(node, s.KVs), storeOf(node)
 	}
 	writeJSON(w, s)
 }

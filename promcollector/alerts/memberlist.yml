@@ -127,7 +127,7 @@ groups:
       # While an update changes the number of shards, only one number applies.
       - alert: MemberlistShardsNotRunning
         expr: >-
-          max by (namespace, job, shards) (memberlist_shards_effective)
+          max by (namespace, job, shards) (memberlist_shards_effective{shards!~"kv/.*"})
           - sum by (namespace, job, shards) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
         for: 3m
         labels:
@@ -137,6 +137,36 @@ groups:
           description: >-
             No member serves and calls Shards.Run, there is no quorum, or a
             function does not return. The status page shows owners and problems.
+
+      # The metrics of shards also cover the 64 parts of each KV, as "kv/NAME".
+      - alert: MemberlistKVNotServed
+        expr: >-
+          max by (namespace, job, kv) (label_replace(
+          max by (namespace, job, shards) (memberlist_shards_effective{shards=~"kv/.*"})
+          - sum by (namespace, job, shards) (max_over_time(memberlist_shards{state="running"}[2m])),
+          "kv", "$1", "shards", "kv/(.*)")) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No member of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} serves some keys of the KV {{ $labels.kv }}"
+          description: >-
+            Calls for these keys fail. The status page shows the state of each
+            voter, and the problem no_quorum names those that are missing.
+
+      # The calls that fail in one failover leave the window before this fires.
+      - alert: MemberlistKVCallsFail
+        expr: >-
+          sum by (namespace, job, kv) (rate(memberlist_kv_calls_total{result=~"uncertain|timeout|overloaded|full"}[3m]))
+          / sum by (namespace, job, kv) (rate(memberlist_kv_calls_total[3m])) > 0.01
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls of the KV {{ $labels.kv }} in {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} fail"
+          description: >-
+            The label result of memberlist_kv_calls_total says how. The status
+            page shows the state of each voter.
 
       # A store that is full of evictable tombstones is healthy.
       - alert: MemberlistStoreFillingUp

@@ -93,11 +93,14 @@ func (j *job) startAll(changes ...func(*memberlist.Config)) {
 	j.run(3 * time.Minute)
 }
 
-// startNode starts a node of package cluster.
-func (j *job) startNode(name string, opts cluster.Options) *cluster.Node {
+// startNode starts a node of package cluster, after open has opened its KVs.
+func (j *job) startNode(name string, opts cluster.Options, open ...func(*cluster.Node)) *cluster.Node {
 	opts.Seeds = discover.Static(j.Addr("a"), j.Addr("b"))
 	node := cluster.New(j.config(name), opts)
 	j.t.Cleanup(func() { node.Close() })
+	for _, f := range open {
+		f(node)
+	}
 	j.check(node.Start(j.t.Context()))
 	j.lists[name] = node.Memberlist()
 	return node
