@@ -71,6 +71,31 @@ func (s *clusterStore) swap(ctx context.Context, k key) (err error) {
 	return err
 }
 
+// upsert keeps the TTL, as the Update of NATS does.
+func (s *clusterStore) upsert(ctx context.Context, k key) error {
+	_, err := s.values[k.member()].Upsert(ctx, k.String(), func(item *cluster.Item[[]byte]) error {
+		item.Value = randomValue()
+		return nil
+	})
+	return err
+}
+
+func (s *clusterStore) get(ctx context.Context, k key) error {
+	_, err := s.values[k.member()].Get(ctx, k.String())
+	return err
+}
+
+func (s *clusterStore) list(ctx context.Context, k key) error {
+	var keys []string
+	for key, err := range s.values[k.member()].Keys(ctx, k.prefix(), "") {
+		if err != nil {
+			return err
+		}
+		keys = append(keys, key)
+	}
+	return k.checkListing(keys)
+}
+
 func (s *clusterStore) close() {
 	for _, node := range s.nodes {
 		_ = node.Close() // the data is no longer needed

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -15,16 +16,30 @@ import (
 // key is the number of a key.
 type key int
 
-func (k key) String() string { return "customer-" + strconv.Itoa(int(k)) }
+func (k key) String() string { return k.prefix() + strconv.Itoa(int(k)%keysPerPrefix) }
 
-// member returns the member through which the key is written. That is unrelated to
+// keysPerPrefix is the length of a listing.
+const keysPerPrefix = 10
+
+// prefix ends with a dot, because NATS filters only whole tokens.
+func (k key) prefix() string { return "customer-" + strconv.Itoa(int(k)/keysPerPrefix) + "." }
+
+// checkListing returns an error if a listing of the key's prefix lacks the key.
+func (k key) checkListing(keys []string) error {
+	if !slices.Contains(keys, k.String()) {
+		return fmt.Errorf("the listing %q lacks %s", keys, k)
+	}
+	return nil
+}
+
+// member returns the member through which the key is used. That is unrelated to
 // the key's owner in a KV, and to the leader of NATS.
 func (k key) member() int { return int(k) % members }
 
-// write changes a key, and returns when two members have the change.
-type write func(ctx context.Context, k key) error
+// call reads or changes a key. A change returns when two members have it.
+type call func(ctx context.Context, k key) error
 
-// load is callers that write random keys, each one write after the other. Each has
+// load is callers that use random keys, each one call after the other. Each has
 // its own keys, so that a compare-and-swap needs no read.
 type load struct {
 	keys, callers int
@@ -32,18 +47,18 @@ type load struct {
 }
 
 type result struct {
-	rate float64 // writes per second
+	rate float64 // calls per second
 	p99  time.Duration
-	cpu  time.Duration // of all members, for one write
+	cpu  time.Duration // of all members, for one call
 }
 
-func (l load) measure(ctx context.Context, w write) (result, error) {
+func (l load) measure(ctx context.Context, c call) (result, error) {
 	latencies := make([][]time.Duration, l.callers)
 	begun, cpuBefore := time.Now(), cputime.Used()
 	err := inParallel(l.callers, func(caller int) error {
 		for len(latencies[caller]) == 0 || time.Since(begun) < l.duration {
 			sent := time.Now()
-			if err := w(ctx, key(caller+l.callers*rand.IntN(l.keys/l.callers))); err != nil {
+			if err := c(ctx, key(caller+l.callers*rand.IntN(l.keys/l.callers))); err != nil {
 				return err
 			}
 			latencies[caller] = append(latencies[caller], time.Since(sent))
@@ -60,11 +75,11 @@ func (l load) measure(ctx context.Context, w write) (result, error) {
 }
 
 // fill writes each key once.
-func fill(ctx context.Context, w write, keys int) error {
+func fill(ctx context.Context, c call, keys int) error {
 	const callers = 200
 	return inParallel(callers, func(caller int) error {
 		for k := caller; k < keys; k += callers {
-			if err := w(ctx, key(k)); err != nil {
+			if err := c(ctx, key(k)); err != nil {
 				return err
 			}
 		}

@@ -1,15 +1,20 @@
-// Command writebench measures the confirmed writes of package cluster beside the
-// key-value store of NATS, and prints a table.
+// Command writebench measures the confirmed writes and the reads of package cluster
+// beside the key-value store of NATS, and prints a table.
 //
 // Each side has three members in this process, which talk over the loopback
 // interface. They keep the data in memory, unless -dir is set. A write returns when
 // two members have it. NATS also puts all writes into one order, which package
-// cluster does not. The sides take turns, and each row shows the median turn.
+// cluster does not. But any of its replicas answers a read, perhaps with an old value,
+// while a KV asks the key's owner. The sides take turns, and each row shows the median
+// turn.
 //
 //	package cluster     NATS                         value
 //	Map.Put and Sync    Put                          100 bytes
 //	Counters.Add        Put, because it has no add   a number
 //	KV.CompareAndSwap   Update                       100 bytes
+//	KV.Get              Get                          100 bytes
+//	KV.Upsert           Get and Update               100 bytes
+//	KV.Keys             ListKeysFiltered             ten keys
 package main
 
 import (
@@ -56,7 +61,20 @@ func main() {
 // operation is what a row compares.
 type operation struct {
 	name       string
-	ours, nats write
+	ours, nats call
+	isRead     bool // it reads what the rows before it have written
+}
+
+// operations returns the rows of the table.
+func operations(ours *clusterStore, nats *natsStore) []operation {
+	return []operation{
+		{name: "`Put` and `Sync`", ours: ours.putAndSync, nats: nats.put},
+		{name: "`Add`", ours: ours.add, nats: nats.putNumber},
+		{name: "`CompareAndSwap`", ours: ours.swap, nats: nats.swap},
+		{name: "`Upsert`", ours: ours.upsert, nats: nats.upsert},
+		{name: "`Get`", ours: ours.get, nats: nats.get, isRead: true},
+		{name: "`Keys`", ours: ours.list, nats: nats.list, isRead: true},
+	}
 }
 
 // run prints the table.
@@ -76,12 +94,10 @@ func (p plan) run(ctx context.Context, out io.Writer) (err error) {
 	if err := nats.start(ctx, p.keys, p.dir); err != nil {
 		return fmt.Errorf("start NATS: %w", err)
 	}
-	fmt.Fprintln(out, "| operation | callers | writes/s | writes/s, NATS | ratio | "+
-		"p99 latency | p99 latency, NATS | CPU per write | CPU per write, NATS |")
+	fmt.Fprintln(out, "| operation | callers | calls/s | calls/s, NATS | ratio | "+
+		"p99 latency | p99 latency, NATS | CPU per call | CPU per call, NATS |")
 	fmt.Fprintln(out, "|---|--:|--:|--:|--:|--:|--:|--:|--:|")
-	for _, op := range []operation{
-		{"`Put` and `Sync`", ours.putAndSync, nats.put}, {"`Add`", ours.add, nats.putNumber}, {"`CompareAndSwap`", ours.swap, nats.swap},
-	} {
+	for _, op := range operations(ours, nats) {
 		if err := p.compare(ctx, out, op); err != nil {
 			return fmt.Errorf("%s: %w", op.name, err)
 		}
@@ -91,8 +107,10 @@ func (p plan) run(ctx context.Context, out io.Writer) (err error) {
 
 // compare prints the rows of one operation.
 func (p plan) compare(ctx context.Context, out io.Writer, op operation) error {
-	if err := errors.Join(fill(ctx, op.ours, p.keys), fill(ctx, op.nats, p.keys)); err != nil {
-		return err
+	if !op.isRead {
+		if err := errors.Join(fill(ctx, op.ours, p.keys), fill(ctx, op.nats, p.keys)); err != nil {
+			return err
+		}
 	}
 	for _, callers := range p.callers {
 		r, err := p.takeTurns(ctx, load{p.keys, callers, p.duration}, op.ours, op.nats)
@@ -108,12 +126,12 @@ func (p plan) compare(ctx context.Context, out io.Writer, op operation) error {
 }
 
 // takeTurns returns the median result of each side.
-func (p plan) takeTurns(ctx context.Context, l load, sides ...write) (medians []result, err error) {
+func (p plan) takeTurns(ctx context.Context, l load, sides ...call) (medians []result, err error) {
 	results := make([][]result, len(sides))
 	for range p.turns {
-		for i, w := range sides {
+		for i, c := range sides {
 			time.Sleep(p.duration / 2) // the previous side finishes its replication
-			r, err := l.measure(ctx, w)
+			r, err := l.measure(ctx, c)
 			if err != nil {
 				return nil, err
 			}

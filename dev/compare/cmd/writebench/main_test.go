@@ -18,23 +18,28 @@ func TestTable(t *testing.T) {
 	if err := p.run(t.Context(), &table); err != nil {
 		t.Fatal(err)
 	}
-	if !regexp.MustCompile(`(\n\| [^|]+ \| 2 \|( [0-9.,]+( ms| µs)? \|){7}){3}\n$`).MatchString(table.String()) {
+	rows := regexp.MustCompile(`(?m)^\| [^|]+ \| 2 \|( [0-9.,]+( ms| µs)? \|){7}$`).FindAllString(table.String(), -1)
+	if len(rows) != len(operations(nil, nil)) {
 		t.Errorf("the table lacks rows of numbers:\n%s", &table)
 	}
 }
 
-// BenchmarkWrite runs only this library's side, for profiles.
-func BenchmarkWrite(b *testing.B) {
+// BenchmarkCalls runs only this library's side, for profiles.
+func BenchmarkCalls(b *testing.B) {
 	const keys = 10_000
 	s := new(clusterStore)
 	defer s.close()
 	if err := s.start(b.Context(), keys, ""); err != nil {
 		b.Fatal(err)
 	}
-	for _, op := range []operation{{name: "Sync", ours: s.putAndSync}, {name: "Add", ours: s.add}, {name: "CompareAndSwap", ours: s.swap}} {
+	for _, op := range operations(s, nil) {
 		for _, callers := range []int{1, 64} {
-			b.Run(fmt.Sprint(op.name, "/", callers), func(b *testing.B) {
-				if err := fill(b.Context(), op.ours, keys); err != nil {
+			b.Run(fmt.Sprint(strings.ReplaceAll(op.name, "`", ""), "/", callers), func(b *testing.B) {
+				write := op.ours
+				if op.isRead {
+					write = s.upsert
+				}
+				if err := fill(b.Context(), write, keys); err != nil {
 					b.Fatal(err)
 				}
 				b.ReportAllocs()
@@ -45,11 +50,11 @@ func BenchmarkWrite(b *testing.B) {
 	}
 }
 
-func benchmarkCallers(b *testing.B, w write, keys, callers int) {
+func benchmarkCallers(b *testing.B, c call, keys, callers int) {
 	var begun atomic.Int64
 	err := inParallel(callers, func(caller int) (err error) {
 		for i := 0; err == nil && begun.Add(1) <= int64(b.N); i++ {
-			err = w(b.Context(), key(caller+callers*(i%(keys/callers))))
+			err = c(b.Context(), key(caller+callers*(i%(keys/callers))))
 		}
 		return err
 	})

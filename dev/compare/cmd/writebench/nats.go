@@ -130,12 +130,48 @@ func (s *natsStore) putNumber(ctx context.Context, k key) (err error) {
 func (s *natsStore) swap(ctx context.Context, k key) error {
 	for {
 		revision, err := s.buckets[k.member()].Update(ctx, k.String(), randomValue(), s.revisions[k])
-		refusal, isRefusal := errors.AsType[*jetstream.APIError](err)
-		if !isRefusal || refusal.ErrorCode != jetstream.JSErrCodeStreamWrongLastSequenceConstant {
+		if !isRefusedForNow(err) {
 			s.revisions[k] = revision
 			return err
 		}
 	}
+}
+
+// upsert reads a value and replaces it. It retries if the read was out of date.
+func (s *natsStore) upsert(ctx context.Context, k key) error {
+	for bucket := s.buckets[k.member()]; ; {
+		old, err := bucket.Get(ctx, k.String())
+		if err != nil {
+			return err
+		}
+		_, err = bucket.Update(ctx, k.String(), randomValue(), old.Revision())
+		if !errors.Is(err, jetstream.ErrKeyExists) && !isRefusedForNow(err) {
+			return err
+		}
+	}
+}
+
+// isRefusedForNow reports whether the server is still busy with the key's previous write.
+func isRefusedForNow(err error) bool {
+	refusal, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && refusal.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequenceConstant
+}
+
+func (s *natsStore) get(ctx context.Context, k key) error {
+	_, err := s.buckets[k.member()].Get(ctx, k.String())
+	return err
+}
+
+func (s *natsStore) list(ctx context.Context, k key) error {
+	lister, err := s.buckets[k.member()].ListKeysFiltered(ctx, k.prefix()+"*")
+	if err != nil {
+		return err
+	}
+	var keys []string
+	for key := range lister.Keys() {
+		keys = append(keys, key)
+	}
+	return k.checkListing(keys)
 }
 
 func (s *natsStore) close() {
