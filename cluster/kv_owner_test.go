@@ -34,6 +34,11 @@ func TestKVOwnerRevealsNoDoubtedValue(t *testing.T) {
 		if got, err := sessions.Get(ctx, "doubted"); got.Value != "" || err == nil || errors.Is(err, ErrNotFound) {
 			t.Errorf("the doubted key has %+v, %v, want a failed call", got, err)
 		}
+		for key, err := range sessions.Keys(t.Context(), "", "") {
+			if err == nil {
+				t.Errorf("Keys yields %q, want a failed call", key)
+			}
+		}
 		n.updateStore(func(m *replica.Member, _ replica.Time) { m.Store.RemoveDoubted(data) })
 		if got, err := sessions.Get(t.Context(), "doubted"); !errors.Is(err, ErrNotFound) {
 			t.Errorf("the key has turned out to be deleted, but has %+v, %v", got, err)

@@ -102,7 +102,7 @@ func TestInvalidCallsChangeNothing(t *testing.T) {
 		want(t, err, nil)
 		canceled, cancel := context.WithCancel(ctx)
 		cancel()
-		for text, err := range map[string]error{
+		wantTexts(t, map[string]error{
 			"must not be negative":      errOf(kv.Put(ctx, "k", 1, -time.Second)),
 			"a number without a unit":   errOf(kv.Put(ctx, "k", 1, 60)),
 			"must be positive":          errOf(kv.Touch(ctx, "k", 0)),
@@ -118,11 +118,7 @@ func TestInvalidCallsChangeNothing(t *testing.T) {
 			"was not opened":            errOf(new(cluster.KV[int]).Update(ctx, "k", func(int) (int, error) { return 1, nil })),
 			"OpenCounters":              errOf((*cluster.Counters)(nil).Add(ctx, "k", 1, 0)),
 			"was not created with New":  cluster.OpenKV[int](nil, "values", cluster.KVOptions{}).Delete(ctx, "k"),
-		} {
-			if err == nil || !strings.Contains(err.Error(), text) || errors.Is(err, cluster.ErrUncertain) {
-				t.Errorf("got the error %v, want one with %q", err, text)
-			}
-		}
+		})
 		if item, err := kv.Get(ctx, "k"); item.Revision != first.Revision || err != nil {
 			t.Errorf("got %+v, %v, want %+v", item, err, first)
 		}
@@ -161,6 +157,7 @@ func TestOtherTypes(t *testing.T) {
 		ctx := t.Context()
 		want(t, errOf(next.Put(ctx, "k", newer{"ann", "ann@example.com"}, 0)), nil)
 		want(t, errOf(old.Update(ctx, "k", func(older) (older, error) { return older{"Ann"}, nil })), nil)
+		want(t, errOf(old.Upsert(ctx, "k", func(item *cluster.Item[older]) error { item.TTL = time.Hour; return nil })), nil)
 		want(t, errOf(counts.Add(ctx, "k", 1, 0)), cluster.ErrUndecodable)
 		want(t, errOf(counts.Update(ctx, "k", func(int64) (int64, error) { return 1, nil })), cluster.ErrUndecodable)
 		if item, err := next.Get(ctx, "k"); item.Value != (newer{"Ann", "ann@example.com"}) || err != nil {
