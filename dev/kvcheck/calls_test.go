@@ -29,6 +29,8 @@ const (
 
 func isCounter(key int) bool { return key%2 == 0 }
 
+func keyName(key int) string { return fmt.Sprint("key", key) }
+
 // keepCalling makes random calls on a process until ctx is done.
 func (w *world) keepCalling(ctx context.Context, p *process, r *rand.Rand) {
 	for ctx.Err() == nil {
@@ -36,6 +38,9 @@ func (w *world) keepCalling(ctx context.Context, p *process, r *rand.Rand) {
 		w.beginCall(p, key, r)
 		if r.IntN(3) == 0 {
 			w.beginCall(p, key, r) // a rival
+		}
+		if r.IntN(8) == 0 {
+			w.beginListing(p, r)
 		}
 		time.Sleep(time.Duration(r.Int64N(int64(time.Second))))
 	}
@@ -46,9 +51,9 @@ func (w *world) beginCall(p *process, key int, r *rand.Rand) {
 	if w.isQuiet.Load() {
 		return
 	}
-	ops := []operation{get, get, touch, put, create, swap, swap, remove, removeIf}
+	ops := []operation{get, get, touch, put, create, swap, swap, upsert, remove, removeIf}
 	if isCounter(key) {
-		ops = []operation{add, add, get}
+		ops = []operation{add, add, add, upsert, get, get}
 	}
 	in := randomInput(ops[r.IntN(len(ops))], key, r)
 	if w.readsOnly.Load() || w.uncertainChanges(key) >= maxUncertain {
@@ -69,7 +74,7 @@ func (w *world) uncertainChanges(key int) (count int) {
 }
 
 func randomInput(op operation, key int, r *rand.Rand) input {
-	in := input{op: op, key: key, value: 1 + r.Int64N(maxValue), limit: math.MaxInt64}
+	in := input{op: op, key: key, value: 1 + r.Int64N(maxValue), limit: math.MaxInt64, keepsTTL: r.IntN(2) == 0}
 	if key/2%2 == 1 || op == touch {
 		in.ttl = 100*time.Millisecond + time.Duration(r.Int64N(int64(8*time.Second)))
 		in.limit = 3 * maxValue
@@ -125,7 +130,7 @@ func (w *world) call(p *process, in input) (cluster.Item[int64], error) {
 func send(kv *cluster.Counters, in input) (item cluster.Item[int64], err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	key := fmt.Sprint("key", in.key)
+	key := keyName(in.key)
 	switch in.op {
 	case touch:
 		return kv.Touch(ctx, key, in.ttl)
@@ -141,6 +146,13 @@ func send(kv *cluster.Counters, in input) (item cluster.Item[int64], err error) 
 		return item, kv.CompareAndDelete(ctx, key, in.revision)
 	case add:
 		return kv.AddUpTo(ctx, key, in.value, in.limit, in.ttl)
+	case upsert:
+		return kv.Upsert(ctx, key, func(item *cluster.Item[int64]) error {
+			if item.Value += in.value; item.Revision == 0 || !in.keepsTTL {
+				item.TTL = in.ttl
+			}
+			return nil
+		})
 	}
 	return kv.Get(ctx, key)
 }

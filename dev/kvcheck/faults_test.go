@@ -50,6 +50,7 @@ func (w *world) busy() {
 		w.beginCall(h.process, key, w.r)
 		w.beginCall(h.process, key, w.r)
 	}
+	w.beginListing(w.pick().process, w.r)
 	w.sleep(0, 0.007)
 }
 

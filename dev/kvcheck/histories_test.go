@@ -33,19 +33,20 @@ func TestHistories(t *testing.T) {
 			if f.name == absence.name && *histories == 0 {
 				longtest.Require(t)
 			}
-			var played, calls, uncertain, failed, evicting int
+			var played, calls, listings, uncertain, failed, evicting int
 			longtest.ForEachSeed(t, (total+len(chosen)-1)/len(chosen), func(t *testing.T, seed uint64) {
 				w, stuck := play(t, seed, f, planted{})
 				if err := cmp.Or(w.check(), stuck); err != nil {
 					t.Errorf("%v\nThe faults:\n%s", err, strings.Join(w.events, "\n"))
 				}
 				played, uncertain, failed = played+1, uncertain+w.uncertain, failed+w.failed
-				calls += len(slices.Concat(w.calls[:]...))
+				calls, listings = calls+len(slices.Concat(w.calls[:]...)), listings+len(w.listings)
 				if w.hasEvicted {
 					evicting++
 				}
 			})
-			t.Logf("%d histories (%d with evictions) with %d calls, of which %d are uncertain; %d more have failed", played, evicting, calls, uncertain, failed)
+			t.Logf("%d histories (%d with evictions) with %d listings and %d calls, of which %d are uncertain; %d more have failed",
+				played, evicting, listings, calls, uncertain, failed)
 		})
 	}
 }
@@ -83,8 +84,13 @@ func play(t *testing.T, seed uint64, first fault, p planted) (w *world, stuck er
 
 // check returns an error if no order explains the calls of a key.
 func (w *world) check() error {
-	for key, calls := range w.calls {
-		if !porcupine.CheckOperations(model, calls) {
+	for _, l := range w.listings {
+		if err := l.checkForm(); err != nil {
+			return err
+		}
+	}
+	for key := range keys {
+		if calls := w.callsOf(key); !porcupine.CheckOperations(model, calls) {
 			return fmt.Errorf("key %d is %s:\n%s", key, notLinearizable, explain(calls))
 		}
 	}

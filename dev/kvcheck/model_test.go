@@ -5,6 +5,7 @@ package kvcheck
 import (
 	"hash/maphash"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -23,6 +24,8 @@ const (
 	remove   operation = "Delete"
 	removeIf operation = "CompareAndDelete"
 	add      operation = "AddUpTo"
+	upsert   operation = "Upsert" // adds to the value
+	list     operation = "Keys"   // see listings_test.go
 )
 
 // never is the end of an uncertain call, and of a value without a TTL.
@@ -43,6 +46,7 @@ type input struct {
 	value, limit int64
 	revision     uint64 // expected by swap and removeIf
 	ttl          time.Duration
+	keepsTTL     bool // upsert sets ttl only for a key without a value
 	at           time.Duration
 }
 
@@ -69,6 +73,9 @@ var model = (&porcupine.NondeterministicModel{
 	Init: func() []any { return []any{state{}} },
 	Step: func(s, i, o any) (possible []any) {
 		old, in, out := s.(state), i.(input), o.(output)
+		if in.op == list {
+			return old.afterListing(in, out)
+		}
 		for _, before := range old.during(in.at, out.at) {
 			if after, ok := before.step(in, out); ok {
 				possible = append(possible, after)
@@ -94,6 +101,15 @@ func (s state) during(begin, end time.Duration) []state {
 		return []state{expired}
 	}
 	return []state{s, expired}
+}
+
+// afterListing returns s, if a loop over Keys can have this result. A value that has
+// expired for the loop can still last on the next owner.
+func (s state) afterListing(in input, out output) []any {
+	if slices.ContainsFunc(s.during(in.at, out.at), func(s state) bool { return (s.value != 0) == (out.err == nil) }) {
+		return []any{s}
+	}
+	return nil
 }
 
 // step returns the state after a call, and whether the call's result fits.
@@ -133,9 +149,11 @@ func (s state) apply(in input, end time.Duration) (state, error) {
 	switch {
 	case in.op == add && s.value+in.value > in.limit:
 		return s, cluster.ErrLimit
-	case in.op == put, !exists && (in.op == create || in.op == add):
+	case in.op == put, !exists && (in.op == create || in.op == add || in.op == upsert):
 		return state{in.value, s.revision, true, expires, gone, s.now}, nil
-	case in.op == add:
+	case in.op == upsert && !in.keepsTTL:
+		return state{s.value + in.value, s.revision, true, expires, gone, s.now}, nil
+	case in.op == add, in.op == upsert:
 		s.value, s.isUnseen = s.value+in.value, true
 	case in.op == remove, in.op == removeIf && exists && matches:
 		return state{revision: s.revision, now: s.now}, nil
