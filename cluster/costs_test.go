@@ -40,13 +40,19 @@ func reportRatio(b *testing.B, unit string, n int, ours, other func(i int)) {
 
 // startOnLoopback starts a node with real sockets.
 func startOnLoopback(b *testing.B, name string, opts Options) *Node {
+	n := newOnLoopback(b, name, opts)
+	if err := n.Start(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	return n
+}
+
+// newOnLoopback is like startOnLoopback, but does not call Start.
+func newOnLoopback(b *testing.B, name string, opts Options) *Node {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort, conf.LogOutput = name, "127.0.0.1", 0, 0, io.Discard
 	conf.MayStartEmpty = true // a first member starts at once
 	n := New(conf, opts)
-	if err := n.Start(b.Context()); err != nil {
-		b.Fatal(err)
-	}
 	b.Cleanup(func() { _ = n.Close() })
 	return n
 }

@@ -105,3 +105,28 @@ func TestKVWriteNeedsMostDisks(t *testing.T) {
 		other.files.Before(nil)
 	})
 }
+
+// The deletion is lost if the power fails now.
+func TestKeysRevealsNoUnconfirmedChange(t *testing.T) {
+	t.Parallel()
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		members := c.startKVVoters()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := members["n0"].Put(ctx, "k", "v", 0)
+		mustSucceed(t, err)
+		time.Sleep(5 * time.Second) // until all shards run
+		for _, m := range members {
+			m.files.Before(func(string, string) error { return syscall.EIO })
+			defer m.files.Before(nil)
+		}
+		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		go members["n0"].Delete(ctx, "k")
+		time.Sleep(time.Second / 10)
+		for range members["n0"].Keys(ctx, "", "") { // the key or an error
+			return
+		}
+		t.Error("Keys omits a key whose deletion no voter has stored")
+	})
+}

@@ -3,6 +3,8 @@
 // for an order that explains their results. The faults hit processes and links
 // (faults_test.go), disks (disks_test.go), and tombstones (absence_test.go).
 //
+// Keys promises less, and listings_test.go checks that in the same histories.
+//
 // A history has three voters, and one or three clients. Its seed chooses
 // the faults, the clocks' errors, and which members have a data directory. A seed does
 // not repeat the order of goroutines, so add -count=100 to repeat a failure.

@@ -42,15 +42,18 @@ func TestRemovedSafeguardsAreFound(t *testing.T) {
 	const confirm = "func(c kvRunning) bool { return c.hasRun }"
 	const put = "step.Next.Stored(), step.Next.TTL"
 	const owner, sync, quorum = "cluster/kv_owner.go", "cluster/sync_owner.go", "internal/cluster/handover/quorum.go"
+	const rules, listing = "internal/cluster/kv/kv.go", "cluster/kv_keys.go"
 	for name, c := range map[string]struct{ fault, file, old, new string }{
-		"inherited entries stay":   {"rivals", owner, "owned.isInherited || hasExpired", "hasExpired"},
-		"reads do not wait":        {"rivals", owner, confirm, "func(c kvRunning) bool { return c.MustWrite }"},
-		"writes do not wait":       {"partition", owner, confirm, "func(c kvRunning) bool { return !c.MustWrite }"},
-		"no change is uncertain":   {"lossy", owner, "c.Failure(err)", "kv.Failure(kv.Unavailable, err)"},
-		"values expire too early":  {"crash", owner, put, put + "/2"},
-		"values expire too late":   {"rivals", owner, put, put + "*1000"},
-		"a sick disk counts":       {"sick-disks", sync, "if err == nil && own != nil &&", "if false && own != nil &&"},
-		"one receipt counts twice": {"sick-disks", quorum, "receivers: q.receivers, need", "receivers: append([]string{anyMember}, q.receivers...), need"},
+		"inherited entries stay":    {"rivals", owner, "owned.isInherited || hasExpired", "hasExpired"},
+		"reads do not wait":         {"rivals", owner, confirm, "func(c kvRunning) bool { return c.MustWrite }"},
+		"writes do not wait":        {"partition", owner, confirm, "func(c kvRunning) bool { return !c.MustWrite }"},
+		"no change is uncertain":    {"lossy", owner, "c.Failure(err)", "kv.Failure(kv.Unavailable, err)"},
+		"values expire too early":   {"crash", owner, put, put + "/2"},
+		"values expire too late":    {"rivals", owner, put, put + "*1000"},
+		"Keys skips an owner":       {"partition", listing, "return a.err", "a.Shards = l.Shards"},
+		"Upsert ignores a creation": {"lossy", rules, "Request{Op: Create,", "Request{Op: Put,"},
+		"a sick disk counts":        {"sick-disks", sync, "if err == nil && own != nil &&", "if false && own != nil &&"},
+		"one receipt counts twice":  {"sick-disks", quorum, "receivers: q.receivers, need", "receivers: append([]string{anyMember}, q.receivers...), need"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			overlay := overlayWith(t, "../../"+c.file, c.old, c.new)

@@ -24,11 +24,13 @@ import (
 var kvMembers = append(slices.Clone(names), "client", "owner")
 
 // A KV goes on through an upgrade and a rollback. Each voter is stopped for a while, so
-// each pair of versions makes a majority. No call may fail.
+// each pair of versions makes a majority. No call may fail, except for those that the
+// release does not know.
 func TestKVUpgradeAndBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newKVHistory(t)
 		k.startAll(k.earlier, k.earlier)
+		var refused refusals
 		for _, v := range []version{k.current, k.earlier} {
 			for _, name := range kvMembers {
 				k.check(k.members[name].node.Close())
@@ -36,8 +38,12 @@ func TestKVUpgradeAndBack(t *testing.T) {
 				k.work()
 				k.start(v, name)
 				time.Sleep(10 * time.Second) // until it owns keys
+				k.tryNewCalls(&refused)
 				k.work()
 			}
+		}
+		if refused.keys == 0 || refused.upserts == 0 {
+			t.Errorf("the owners of the release have refused %+v", refused)
 		}
 	})
 }
@@ -93,6 +99,7 @@ type store struct {
 	del func(ctx context.Context, key string, revision uint64) error
 
 	errNotFound error
+	current     *cluster.Counters // nil in the release
 }
 
 // counterCalls is implemented by the Counters of either version.
@@ -134,7 +141,9 @@ func (k *kvHistory) current(h *history, name string) member {
 	conf.Name, conf.Transport, conf.LogOutput = name, h.net.Transport(name), io.Discard
 	node := cluster.New(conf, cluster.Options{Seeds: h.seeds, Dir: h.dirOf(name)})
 	counters := cluster.OpenCounters(node, "counters", cluster.KVOptions{Voters: names, Client: name == "client"})
-	k.stores[name] = storeOf(counters, cluster.ErrNotFound)
+	s := storeOf(counters, cluster.ErrNotFound)
+	s.current = counters
+	k.stores[name] = s
 	return member{node: node}
 }
 
