@@ -1,9 +1,9 @@
 package rpc
 
 // growStack enlarges the stack of a new goroutine, which is too small for a
-// handler that replicates a change. The runtime would do that later, but its cost
-// grows with the number of frames. Doing it first saves 3 to 10 % of the CPU time
-// of a call.
+// handler that replicates a change, or for sending a packet. The runtime would do
+// that later, but its cost grows with the number of frames. Doing it first saves 3
+// to 10 % of the CPU time of a call.
 //
 //go:noinline
 func growStack() {
