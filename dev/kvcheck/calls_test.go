@@ -148,7 +148,8 @@ func send(kv *cluster.Counters, in input) (item cluster.Item[int64], err error) 
 		return kv.AddUpTo(ctx, key, in.value, in.limit, in.ttl)
 	case upsert:
 		return kv.Upsert(ctx, key, func(item *cluster.Item[int64]) error {
-			if item.Value += in.value; item.Revision == 0 || !in.keepsTTL {
+			item.Value += in.value
+			if item.Revision == 0 || !in.keepsTTL {
 				item.TTL = in.ttl
 			}
 			return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -197,6 +198,18 @@ func TestKeysWaitsThroughHandoffsAndFailovers(t *testing.T) {
 				wantKeys(t, a.Keys(ctx, "000", ""), all[:10])
 			}
 		}
+	})
+}
+
+func TestKeysOfKVForOneMemberFailsOnTwo(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		kv, _ := startAlone[int](f, cluster.Options{})
+		wantKeys(t, kv.Keys(t.Context(), "", ""), nil)
+		second := f.node("second", cluster.Options{Seeds: discover.Static(f.Addr("alone"))})
+		cluster.OpenKV[int](second, "values", cluster.KVOptions{AllowSplitBrain: true})
+		f.start(second)
+		time.Sleep(10 * time.Second)
+		wantTexts(t, map[string]error{"needs KVOptions.Voters": errOf(collect(kv.Keys(t.Context(), "", "")))})
 	})
 }
 

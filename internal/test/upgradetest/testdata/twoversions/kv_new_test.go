@@ -71,7 +71,8 @@ func (k *kvHistory) upsertAll(ctx context.Context, c *cluster.Counters) (refused
 	for i, key := range keys {
 		calls.Go(func() {
 			results[i], errs[i] = c.Upsert(ctx, key, func(item *cluster.Item[int64]) error {
-				if item.Value++; i%2 == 0 {
+				item.Value++
+				if i%2 == 0 {
 					item.TTL = item.TTL.Round(time.Hour) + time.Hour
 				}
 				return nil
