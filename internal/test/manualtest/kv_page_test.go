@@ -62,6 +62,9 @@ func logOutEverywhere(ctx context.Context, sessions *cluster.KV[session], user s
 		if err == nil {
 			err = sessions.Delete(ctx, token)
 		}
+		for errors.Is(err, cluster.ErrUncertain) { // the next listing might omit the key
+			err = sessions.Delete(ctx, token)
+		}
 		if err != nil {
 			return err
 		}
