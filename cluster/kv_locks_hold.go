@@ -186,7 +186,7 @@ func isGone(err error) bool { return errors.Is(err, ErrNotFound) || errors.Is(er
 // despite the error.
 func (h *lockHold) take() (isInDoubt bool, _ error) {
 	var awaited uint64 // a revision that may be gone, for all that its owner has said
-	for retries := 0; h.needed.Err() == nil; {
+	for begun, retries := time.Now(), 0; h.needed.Err() == nil; {
 		state, err := h.create()
 		isInDoubt = errors.Is(err, ErrUncertain) || isInDoubt && !state.Exists()
 		if err == nil || !state.Exists() && !h.isTransient(err) {
@@ -200,7 +200,7 @@ func (h *lockHold) take() (isInDoubt bool, _ error) {
 			retries++
 		}
 		awaited = 0
-		if state.Exists() && !h.set.await(h.needed, h.key) {
+		if state.Exists() && !h.set.await(h.needed, h.key, time.Since(begun)) {
 			awaited = state.Revision
 		}
 	}

@@ -267,6 +267,36 @@ func TestContendedLockPassesOn(t *testing.T) {
 	})
 }
 
+// The voters are nearer to the key's owner, and take the lock again as soon as they can.
+func TestDistantMemberGetsBusyLock(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		members := f.startLocking(cluster.Options{}, "x")
+		for _, voter := range voters {
+			f.Link("x", voter).Set(memberlisttest.Conditions{Latency: 40 * time.Millisecond})
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var calls sync.WaitGroup
+		for _, voter := range voters {
+			calls.Go(func() {
+				for ctx.Err() == nil {
+					_ = members[voter].Do(ctx, "k", func(context.Context, uint64) error { time.Sleep(30 * time.Millisecond); return nil })
+				}
+			})
+		}
+		for range 3 {
+			time.Sleep(100 * time.Millisecond)
+			members["x"].wantLockIn(t, "k", 0, 600*time.Millisecond)
+		}
+		cancel()
+		calls.Wait()
+
+		h := members["a"].hold(t, "k", 0)
+		members["x"].wantWait(t, "k", 4*time.Second, `"a" holds it`) // its request stays at the owner
+		h.release()
+		members["b"].wantLockIn(t, "k", 0, 400*time.Millisecond)
+	})
+}
+
 func TestAbandonedCallLeavesNoLock(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
 		members := f.startLocking(cluster.Options{}, "x", "y")
