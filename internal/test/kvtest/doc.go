@@ -1,4 +1,4 @@
-// Package kvtest tests cluster.KV and cluster.Counters through their API, in virtual
-// time. The module dev checks their linearizability under random faults: see
-// dev/kvcheck.
+// Package kvtest tests cluster.KV, cluster.Counters and cluster.Locks through their API,
+// in virtual time. One test of locks has real processes. The module dev checks their
+// guarantees under random faults: see dev/kvcheck.
 package kvtest
