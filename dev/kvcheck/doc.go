@@ -11,6 +11,9 @@
 //
 //	go test -C dev/kvcheck -run 'TestHistories$' -histories 2000 -timeout 0 -v
 //
+// TestLockHistories checks the mutual exclusion and the tokens of cluster.Locks under the
+// same faults. Its flag -histories counts the histories of each fault.
+//
 // The tests in planted_test.go show that the check can fail. One of them rebuilds the
 // library with a safeguard removed, and runs only if MEMBERLIST_EXPLORE is set.
 package kvcheck

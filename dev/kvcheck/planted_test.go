@@ -18,6 +18,8 @@ type planted struct {
 	retriesUncertain bool // a call is sent again after ErrUncertain
 	allowsSplitBrain bool // there are no voters
 	losesDisks       bool // a power failure empties the disk
+
+	locks *lockHistory // no fault: unless it is nil, it replaces the random calls
 }
 
 func TestPlantedFaultsAreFound(t *testing.T) {
