@@ -6,7 +6,7 @@ package cluster
 //  1. A lock is taken only by a Create that has returned nil. A key that an uncertain
 //     request has left behind is deleted, so no token is used twice.
 //  2. The holder counts the TTL from when it has sent its latest confirmed request. Each
-//     replica counts it from a later time, so no wall clocks need to agree.
+//     replica counts it from a later time, and only while it runs, so no wall clock matters.
 //  3. The key is deleted only after the callback has returned, and only by its revision.
 
 import (

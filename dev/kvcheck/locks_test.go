@@ -186,7 +186,7 @@ func TestRemovedSafeguardsOfLocksAreFound(t *testing.T) {
 	for name, c := range map[string]struct{ fault, file, old, new string }{
 		"the holder has no margin":    {"rivals", hold, "valid: ttl / 5 * 4", "valid: ttl"},
 		"a failed renewal counts":     {"rivals", hold, "h.pause(h.times.renewal / 10)", "expiry.Reset(h.times.valid); h.confirmed.Store(int64(sent))"},
-		"a release deletes any key":   {"rivals", hold, "kv.CompareAndDelete, Revision: h.token", "kv.Delete"},
+		"a release deletes any key":   {"lossy", hold, "kv.CompareAndDelete, Revision: h.token", "kv.Delete"},
 		"Close releases at once":      {"deploy", hold, "h.lose(memberlist.ErrShutdown)", "h.lose(memberlist.ErrShutdown); h.finish()"},
 		"any key counts as one's own": {"crash", hold, "state.Value != h.set.value", "false"},
 		"a Create does not wait":      {"rivals", owner, "func(c kvRunning) bool { return c.hasRun }", "func(c kvRunning) bool { return !c.MustWrite }"},

@@ -94,6 +94,9 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 	if contact := m.absence.atStart.Contact; from.Current == 0 && contact > 0 || contact-from.Current > m.TombstoneTTL {
 		sp.State = format.Outdated
 	}
+	if sp.PausesTTLs {
+		stopped = 0
+	}
 	var estimated []string
 	m.toSave.restoring = true
 	for _, key := range slices.Sorted(maps.Keys(from.Entries)) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/core/emulation"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -399,22 +401,31 @@ func TestReleaseOutlastsFailover(t *testing.T) {
 	})
 }
 
+// The voters' wall clocks say that the restart has taken an hour.
 func TestLockOutlastsRestartOfAllVoters(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
 		members := f.startLocking(onDisk, "x")
 		h := members["x"].hold(t, "k", 0)
-		f.cutPower(members["a"].node, members["b"].node, members["c"].node)
-		a, b, c := f.locking("a", onDisk), f.locking("b", onDisk), f.locking("c", onDisk)
-		f.start(a.node, b.node, c.node)
-		time.AfterFunc(30*time.Second, h.release) // it may have kept the lock
-		want(t, a.Do(t.Context(), "k", func(_ context.Context, token uint64) error {
-			begun := time.Now()
-			<-h.result
-			if left := begun.Sub(h.canceled); token <= h.token || left < 0 || h.cause == cluster.ErrLockLost && left < 3*time.Second {
-				t.Errorf("the token %d follows %d, %v after the cancellation", token, h.token, left)
-			}
-			return nil
-		}), nil)
+		var closing sync.WaitGroup
+		for _, name := range voters {
+			closing.Go(func() { want(t, members[name].node.Close(), nil) })
+		}
+		closing.Wait()
+		var nodes []*cluster.Node
+		for _, name := range voters {
+			conf, transport := memberlist.DefaultLANConfig(), f.Transport(name)
+			conf.Name, conf.Transport, conf.LogOutput = name, transport, io.Discard
+			emulation.SetComputer(transport, emulation.Computer{Files: f.disks[name], ClockAhead: time.Hour})
+			node := cluster.New(conf, f.seeded(onDisk))
+			t.Cleanup(func() { node.Close() })
+			members[name], nodes = locking{cluster.OpenLocks(node, "locks", withVoters), node}, append(nodes, node)
+		}
+		f.start(nodes...)
+		time.AfterFunc(20*time.Second, h.release)
+		if token := members["a"].wantLockIn(t, "k", 20*time.Second, 20*time.Second+atOnce); token <= h.token {
+			t.Errorf("the token %d follows %d", token, h.token)
+		}
+		want(t, <-h.result, nil)
 	})
 }
 
