@@ -16,8 +16,8 @@ import (
 
 // Quorum reports whether more than half of a list of members, the voters, are
 // present. Once both sides of a partition have noticed it, at most one of them
-// has quorum. Do not use a Quorum as a leader election or a lock. All methods
-// are safe for concurrent use.
+// has quorum. Do not use a Quorum as a leader election or a lock: see [Shards]
+// and [Locks]. All methods are safe for concurrent use.
 type Quorum struct {
 	node   *Node
 	voters majority.Voters
