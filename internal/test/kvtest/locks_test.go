@@ -16,6 +16,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -219,6 +220,23 @@ func TestLocksOfNewKeysDoNotFillStore(t *testing.T) {
 	})
 }
 
+func TestHeldLockOutlastsFullStore(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		node := f.node("alone", cluster.Options{MaxBytes: 20_000})
+		m, values := locking{cluster.OpenLocks(node, "locks", cluster.KVOptions{}), node}, cluster.OpenMap[int](node, "values")
+		f.start(node)
+		h := m.hold(t, "k", 0)
+		for i := 0; values.Put(fmt.Sprint(i), i) == nil; i++ {
+		}
+		for i := 0; values.Delete(fmt.Sprint("absent", i)) == nil; i++ { // beyond the limit
+		}
+		want(t, m.Do(t.Context(), "other", nothing), cluster.ErrFull)
+		time.Sleep(30 * time.Second)
+		h.release()
+		want(t, <-h.result, nil)
+	})
+}
+
 func TestContendedLockPassesOn(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
 		members := f.startLocking(cluster.Options{}, "x", "y")
@@ -250,14 +268,19 @@ func TestContendedLockPassesOn(t *testing.T) {
 		}
 		before = sent()
 		time.Sleep(10 * time.Second)
-		if extra := int(sent()-before) - int(idle); extra > 50 {
-			t.Errorf("the waiting goroutines send %d packets in 10 seconds", extra)
+		extra := int(sent()-before) - int(idle)
+		if t.Logf("the waiting goroutines send %d packets in 10 seconds", extra); extra > 50 {
+			t.Error("the waiting goroutines flood the owner")
+		}
+		if problems := members["y"].node.Memberlist().Problems(); len(problems) > 0 {
+			t.Errorf("a waiting member has the problems %v", problems)
 		}
 		h.release()
 		begun := time.Now()
 		calls.Wait()
-		if each := time.Since(begun)/(3*goroutines) - work; each > 10*time.Millisecond {
-			t.Errorf("the lock passes on in %v", each)
+		each := time.Since(begun)/(3*goroutines) - work
+		if t.Logf("the lock passes on in %v", each); each > 10*time.Millisecond {
+			t.Error("that is longer than five round trips")
 		}
 		if first := strings.Join(order[:goroutines], ""); len(strings.Trim(first, first[:1])) == 0 {
 			t.Errorf("%s keeps the lock from the other members", first[:1])
@@ -358,6 +381,7 @@ func TestCanceledCallbackKeepsLockUntilItReturns(t *testing.T) {
 }
 
 func TestLocksOutlastFailovers(t *testing.T) {
+	longtest.Require(t)
 	run(t, func(t *testing.T, f *fleet) {
 		members := f.startLocking(cluster.Options{}, "x")
 		var held []*holding
@@ -403,6 +427,7 @@ func TestReleaseOutlastsFailover(t *testing.T) {
 
 // The voters' wall clocks say that the restart has taken an hour.
 func TestLockOutlastsRestartOfAllVoters(t *testing.T) {
+	longtest.Require(t)
 	run(t, func(t *testing.T, f *fleet) {
 		members := f.startLocking(onDisk, "x")
 		h := members["x"].hold(t, "k", 0)
