@@ -11,12 +11,13 @@ import (
 	"github.com/memberlist/memberlist/discover"
 )
 
-// clusterStore is a map, counters and a KV of package cluster, with the default settings.
+// clusterStore is a map, counters, a KV and locks of package cluster, with the default settings.
 type clusterStore struct {
 	nodes     []*cluster.Node
 	maps      []*cluster.Map[[]byte]
 	counters  []*cluster.Counters
 	values    []*cluster.KV[[]byte]
+	locks     []*cluster.Locks
 	revisions []uint64 // of values, by key
 }
 
@@ -39,6 +40,7 @@ func (s *clusterStore) start(ctx context.Context, keys int, dir string) error {
 		s.maps = append(s.maps, cluster.OpenMap[[]byte](node, "values"))
 		s.counters = append(s.counters, cluster.OpenCounters(node, "counters", voters))
 		s.values = append(s.values, cluster.OpenKV[[]byte](node, "values", voters))
+		s.locks = append(s.locks, cluster.OpenLocks(node, "locks", voters))
 		if err := node.Start(ctx); err != nil {
 			return fmt.Errorf("start %s: %w", name, err)
 		}

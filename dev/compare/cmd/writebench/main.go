@@ -15,6 +15,7 @@
 //	KV.Get              Get                          100 bytes
 //	KV.Upsert           Get and Update               100 bytes
 //	KV.Keys             ListKeysFiltered             ten keys
+//	Locks.Do            Create and Delete            a name
 package main
 
 import (
@@ -74,6 +75,7 @@ func operations(ours *clusterStore, nats *natsStore) []operation {
 		{name: "`Upsert`", ours: ours.upsert, nats: nats.upsert},
 		{name: "`Get`", ours: ours.get, nats: nats.get, isRead: true},
 		{name: "`Keys`", ours: ours.list, nats: nats.list, isRead: true},
+		{name: "`Locks.Do`", ours: ours.lock, nats: nats.lock},
 	}
 }
 
