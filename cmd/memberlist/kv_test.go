@@ -113,6 +113,24 @@ func TestCommandsNeedMajorityOfVoters(t *testing.T) {
 	client.want(t, "get quotas ann -force", " none 7")
 }
 
+func TestDeleteFreesLock(t *testing.T) {
+	t.Parallel()
+	var locks *cluster.Locks
+	s := startVoter(t, "a", cluster.Options{}, func(n *cluster.Node) { locks = cluster.OpenLocks(n, "locks", cluster.KVOptions{}) })
+	err := locks.Do(t.Context(), "nightly", func(held context.Context, _ uint64) error {
+		s.want(t, "get locks nightly -raw", `"a `)
+		s.want(t, "delete locks nightly -json", `"existed":true`)
+		<-held.Done()
+		return nil
+	})
+	if !errors.Is(err, cluster.ErrLockLost) {
+		t.Errorf("the holder got %v", err)
+	}
+	if err := locks.Do(t.Context(), "nightly", func(context.Context, uint64) error { return nil }); err != nil {
+		t.Error(err)
+	}
+}
+
 // scriptedKV answers each call with the next error.
 type scriptedKV []error
 
