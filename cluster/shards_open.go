@@ -23,7 +23,7 @@ type ShardOption struct {
 	fewestMoves bool
 	grace       time.Duration
 
-	isOfKV bool // only voters run the shards, which change maps only with changeAsOwner
+	isOfKV bool // only voters, if there are any, run the shards, which change maps only with changeAsOwner
 }
 
 // WithFewestMoves assigns shards by rendezvous hashing alone. When a member
@@ -131,6 +131,9 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 		grace, maySplit = cmp.Or(o.grace, grace), maySplit || o.splitBrain
 		if o.fewestMoves {
 			opts.Method = shards.Rendezvous
+		}
+		if o.isOfKV {
+			opts.SettlesAtOnce = !o.splitBrain
 		}
 		if o.voters != nil {
 			opts.Voters, opts.WritesByLease, opts.OnlyVotersRun = o.voters, o.isOfKV, o.isOfKV

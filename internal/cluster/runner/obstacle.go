@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // situation has the facts that decide whether shards can start on this member.
@@ -106,8 +104,7 @@ func (s *Shards) quorumObstacle(owner string) string {
 	case s.hasSeenOwner:
 		return "its owner waits for a lease, which takes up to two leases after a failure or a restart of voters"
 	}
-	wait := max(2*q.lease, shards.SettleIntervals*s.opts.ProbeInterval)
-	return fmt.Sprintf("the shards wait for their first lease, which takes about %v after the start of the voters", wait)
+	return fmt.Sprintf("the shards wait for their first lease, which takes about %v after the start of the voters", s.startDelay())
 }
 
 // maxNamed is the number of members that a sentence names. People read it.

@@ -100,11 +100,8 @@ func (r *router) call(ctx context.Context, req Request) ([]byte, error) {
 		}
 		return nil, fmt.Errorf("%w: %w", ErrNotAdmitted, err)
 	}
-	// The pauses grow slowly, so that a request waits little longer than its
-	// shard: from 1 to 100 ms in a LAN.
-	pause, maxPause := r.probeInterval/1000, r.probeInterval/10
-	via := ""
-	for isPromising := true; ctx.Err() == nil; pause = min(pause*3/2, maxPause) {
+	pause, via := r.nextPause(0), ""
+	for isPromising := true; ctx.Err() == nil; pause = r.nextPause(pause) {
 		if isPromising {
 			if response, err := r.tryCall(ctx, &req, via); !errors.Is(err, errNotRun) {
 				return response, err
@@ -119,6 +116,12 @@ func (r *router) call(ctx context.Context, req Request) ([]byte, error) {
 		}
 	}
 	return nil, r.notAdmitted(ctx, req.key, req.query)
+}
+
+// nextPause returns the time between two surveys. The pauses grow slowly, so that
+// a request waits little longer than its shard: from 1 to 100 ms in a LAN.
+func (r *router) nextPause(previous time.Duration) time.Duration {
+	return min(max(previous*3/2, r.probeInterval/1000), r.probeInterval/10)
 }
 
 // tryCall sends a request to one member: to via, unless that is "".

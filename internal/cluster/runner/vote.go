@@ -5,10 +5,7 @@ package runner
 // without its data (shards.Memory).
 
 import (
-	"context"
-	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
@@ -40,30 +37,6 @@ func (g *Group) Restore() {
 		s.mu.Unlock()
 		if isRecovering {
 			s.announceProgress()
-		}
-	}
-}
-
-// maxRecovery limits AwaitRecovery, because a voter that is stuck in its start does not
-// update its offer. It is longer than any shards.Machine.IsRecovering.
-const maxRecovery = 45 * time.Second
-
-// AwaitRecovery waits while no shard can start because voters wait for their clocks, or
-// until ctx is done. A request would time out meanwhile.
-func (g *Group) AwaitRecovery(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, maxRecovery)
-	defer cancel()
-	for _, s := range g.opened() {
-		v := g.host.View()
-		if reason := s.voters.recovering(v); reason != "" {
-			g.opts.Log.Event(slog.LevelInfo, "Start waits for voters", slog.String("shards", s.opts.Name), slog.String("reason", reason))
-		}
-		for ; s.voters.recovering(v) != ""; v = g.host.View() {
-			select {
-			case <-v.Outdated:
-			case <-ctx.Done():
-				return
-			}
 		}
 	}
 }

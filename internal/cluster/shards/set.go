@@ -31,6 +31,14 @@ func (s *Set) add(shard int) {
 // Empty reports whether the set has no shard.
 func (s Set) Empty() bool { return len(s) == 0 }
 
+// Len returns the number of shards in the set.
+func (s Set) Len() (n int) {
+	for _, word := range s {
+		n += bits.OnesCount64(word)
+	}
+	return n
+}
+
 // Has reports whether the set contains a shard.
 func (s Set) Has(shard int) bool { return s.word(shard/wordBits)&(1<<(shard%wordBits)) != 0 }
 
