@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/core/extension"
 	"github.com/memberlist/memberlist/internal/core/gossip"
@@ -70,9 +69,7 @@ func (d *delegate) NotifyMsg(msg []byte) {
 	case ours && d.wasSentToAll(msg):
 		d.node.receiveDirect(body)
 	case ours:
-		if err := link.Unpack(body, d.node.receive); err != nil {
-			d.node.drop("shared data", err.Error())
-		}
+		d.node.receiveAll(body)
 	case d.app != nil:
 		d.app.NotifyMsg(msg)
 	}

@@ -133,7 +133,7 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 			opts.Method = shards.Rendezvous
 		}
 		if o.isOfKV {
-			opts.SettlesAtOnce = !o.splitBrain
+			opts.SettlesAtOnce, opts.Aligned = !o.splitBrain, true
 		}
 		if o.voters != nil {
 			opts.Voters, opts.WritesByLease, opts.OnlyVotersRun = o.voters, o.isOfKV, o.isOfKV

@@ -22,19 +22,17 @@ const maxVotes = 4 * maxOpenShards
 
 // updateVote changes the vote for the shards with a name. If there are too many, it
 // forgets the oldest.
-func (n *Node) updateVote(name string, change func(*vote)) {
-	n.updateRecord(func(r *dirRecord) {
-		v, isKnown := r.Votes[name]
-		if !isKnown && len(r.Votes) >= maxVotes {
-			byAge := func(a, b string) int { return cmp.Compare(r.Votes[a].Clock, r.Votes[b].Clock) }
-			delete(r.Votes, slices.MinFunc(slices.Collect(maps.Keys(r.Votes)), byAge))
-		}
-		if r.Votes == nil {
-			r.Votes = make(map[string]vote)
-		}
-		change(&v)
-		r.Votes[name] = v
-	})
+func (r *dirRecord) updateVote(name string, change func(*vote)) {
+	v, isKnown := r.Votes[name]
+	if !isKnown && len(r.Votes) >= maxVotes {
+		byAge := func(a, b string) int { return cmp.Compare(r.Votes[a].Clock, r.Votes[b].Clock) }
+		delete(r.Votes, slices.MinFunc(slices.Collect(maps.Keys(r.Votes)), byAge))
+	}
+	if r.Votes == nil {
+		r.Votes = make(map[string]vote)
+	}
+	change(&v)
+	r.Votes[name] = v
 }
 
 // LoadRecord implements runner.Votes.
@@ -45,9 +43,13 @@ func (n shardsHost) LoadRecord(name string) (_ shards.Record, isRead bool) {
 	return n.disk.record.Votes[name].Record, isRead
 }
 
-// SetRecord implements runner.Votes.
-func (n shardsHost) SetRecord(name string, r shards.Record) {
-	n.updateVote(name, func(v *vote) { v.Record = r })
+// SetRecords implements runner.Votes.
+func (n shardsHost) SetRecords(byName map[string]shards.Record) {
+	n.updateRecord(func(r *dirRecord) {
+		for name, record := range byName {
+			r.updateVote(name, func(v *vote) { v.Record = record })
+		}
+	})
 }
 
 // AwaitDisk implements runner.Votes.
@@ -63,5 +65,5 @@ func (n shardsHost) IsIntact(name string) bool {
 
 // NoteIntact implements runner.VoterMemory.
 func (n shardsHost) NoteIntact(name string) {
-	n.updateVote(name, func(v *vote) { v.HasCaughtUp = true })
+	n.updateRecord(func(r *dirRecord) { r.updateVote(name, func(v *vote) { v.HasCaughtUp = true }) })
 }

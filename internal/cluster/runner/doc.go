@@ -4,7 +4,8 @@
 // exported names, and documents what they promise.
 //
 // A [Group] holds a node's [Shards], one for each name. Shards drive the state
-// machine (step.go), and connect these parts, none of which knows them:
+// machine (step.go). All KVs share their timers (driver.go), packets and writes to
+// the disk (pending.go). Shards connect these parts, none of which knows them:
 //
 //   - admission decides which requests the local shards get (admit.go). Each
 //     call of a shard's function has a [Gate] there.

@@ -30,9 +30,12 @@ func (s *Shards) restoreLocked(t shards.Time) {
 // Restore is called when the data directory has been read, and before the node announces
 // itself. So no member sees a voter's offer without Offer.Recovering.
 func (g *Group) Restore() {
+	var out Pending
+	defer g.Flush(&out)
 	for _, s := range g.opened() {
 		s.mu.Lock()
 		s.restoreLocked(s.now())
+		out.takeFrom(&s.pending)
 		isRecovering := s.machine.IsRecovering()
 		s.mu.Unlock()
 		if isRecovering {
@@ -43,10 +46,18 @@ func (g *Group) Restore() {
 
 // store carries out shards.Output.Record. A disk that fails does not stop the leases: it
 // is a problem of its own, and its voter confirms no writes.
-func (s *Shards) store(record shards.Record) {
-	s.host.SetRecord(s.opts.Name, record)
-	s.host.AwaitDisk(s.closing)
-	s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Stored(t, record) })
+func (g *Group) store(records []shardRecord) {
+	byName := make(map[string]shards.Record)
+	for _, r := range records {
+		byName[r.of.opts.Name] = r.Record
+	}
+	g.host.SetRecords(byName)
+	g.host.AwaitDisk(g.roster.closing)
+	var out Pending
+	for _, r := range records {
+		r.of.stepInto(&out, func(m *shards.Machine, t shards.Time) *shards.Output { return m.Stored(t, r.Record) })
+	}
+	g.Flush(&out)
 }
 
 // Seal is called before the last write to the data directory.
@@ -56,7 +67,7 @@ func (g *Group) Seal() {
 		record, isRestored := s.machine.Seal(), s.isRestored
 		s.mu.Unlock()
 		if isRestored {
-			s.host.SetRecord(s.opts.Name, record)
+			s.host.SetRecords(map[string]shards.Record{s.opts.Name: record})
 		}
 	}
 }
