@@ -136,7 +136,7 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 			opts.SettlesAtOnce, opts.Aligned = !o.splitBrain, true
 		}
 		if o.voters != nil {
-			opts.Voters, opts.WritesByLease, opts.OnlyVotersRun = o.voters, o.isOfKV, o.isOfKV
+			opts.Voters, opts.WritesByLease, opts.OnlyVotersRun, opts.Quiesces = o.voters, o.isOfKV, o.isOfKV, o.isOfKV
 			opts.Lease = cmp.Or(o.lease, min(leaseIntervals*opts.ProbeInterval, shards.MaxLease))
 		}
 	}

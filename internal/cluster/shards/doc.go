@@ -42,7 +42,7 @@
 //     Its writes lose to those of later owners (fence.go). The voters store the
 //     clock of the epochs (record.go), count in a fetch only with their memory
 //     (memory.go, catchup.go), and must be nearly the same on all members
-//     (conflict.go).
+//     (conflict.go). Without requests, a KV sends fewer renewals (quiesce.go).
 //   - A process that wakes from a pause ends its shards (pause.go).
 //   - Epochs order the owners of a shard (epoch.go). When two groups merge, the
 //     copy of the larger one stays, with the highest epoch (notice.go).
