@@ -33,7 +33,7 @@ func (g *Group) AwaitRecovery(ctx context.Context) {
 }
 
 func (s *Shards) logWait(reason string) {
-	s.group.opts.Log.Event(slog.LevelInfo, "Start waits for shards", slog.String("shards", s.opts.Name), slog.String("reason", reason))
+	s.group.opts.Log.Event(slog.LevelInfo, "Start waits for "+s.subject().Say("shards", "a KV"), s.subject().attr(), slog.String("reason", reason))
 }
 
 // AwaitServing waits until all shards admit a query, but only as long as a cold start
