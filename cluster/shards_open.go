@@ -133,7 +133,7 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 			opts.Method = shards.Rendezvous
 		}
 		if o.isOfKV {
-			opts.SettlesAtOnce, opts.Aligned = !o.splitBrain, true
+			opts.SettlesAtOnce, opts.Aligned, opts.NeverBacksOff = !o.splitBrain, true, true
 		}
 		if o.voters != nil {
 			opts.Voters, opts.WritesByLease, opts.OnlyVotersRun, opts.Quiesces = o.voters, o.isOfKV, o.isOfKV, o.isOfKV
