@@ -36,6 +36,7 @@ var pure = []string{
 	"internal/core/zone",
 	"internal/util/hashing",
 	"internal/util/recent",
+	"internal/util/tokens",
 }
 
 // TestPureImports checks that the packages in pure import no banned packages.
@@ -101,7 +102,7 @@ var allowedImports = map[string][]string{
 	"core/engine":      {"util/logging", "core/swim", "util/task", "core/wire"},
 	"core/advertise":   {"util/address", "core/engine", "core/sockets", "core/swim"},
 	"core/bulk":        {"util/hashing", "util/recent", "core/swim", "util/task"},
-	"core/broadcast":   {"core/direct", "core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry"},
+	"core/broadcast":   {"core/direct", "core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry", "util/tokens"},
 	"core/packet":      {"core/engine", "core/gossip", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/statesync":   {"util/address", "core/diagnose", "core/engine", "util/logging", "core/readiness", "core/stream", "core/swim", "util/task", "util/telemetry", "core/wire"},
@@ -113,7 +114,7 @@ var allowedImports = map[string][]string{
 	"cluster/link":     {"cluster/field", "core/extension", "core/swim", "util/task", "core/wire"},
 	"cluster/rpc":      {"util/logging", "cluster/field", "cluster/link", "core/wire"},
 	"cluster/format":   {"cluster/entries", "cluster/field", "core/wire"},
-	"cluster/spread":   {"util/recent", "cluster/entries", "cluster/format"},
+	"cluster/spread":   {"util/recent", "util/tokens", "cluster/entries", "cluster/format"},
 	"cluster/repair":   {"cluster/entries", "cluster/format"},
 	"cluster/peers":    {"cluster/format"},
 	"cluster/handover": {"util/hashing", "cluster/entries", "cluster/format", "cluster/majority", "cluster/peers", "cluster/repair"},
@@ -122,7 +123,7 @@ var allowedImports = map[string][]string{
 	"cluster/shards":   {"util/hashing", "cluster/field", "cluster/majority", "cluster/owners"},
 	"cluster/runner":   {"core/diagnose", "util/logging", "cluster/field", "cluster/majority", "cluster/owners", "cluster/rpc", "cluster/shards", "util/task", "util/text", "core/wire"},
 	"core/join":        {"util/address", "util/errno", "core/readiness", "util/task", "util/text"},
-	"core/direct":      {"util/hashing"},
+	"core/direct":      {"util/hashing", "util/tokens"},
 	"core/outbox":      {"core/swim", "core/wire"},
 	"core/zone":        {"util/hashing"},
 	"cluster/admin":    {"cluster/kv", "cluster/majority"},

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/util/tokens"
 )
 
 // Gossip passes a member that hangs, and the tree waits a moment for it. So one batch
@@ -17,7 +18,7 @@ func TestWriterAfterBatch(t *testing.T) {
 		gossips bool
 	}{
 		{burstInterval, true},
-		{refillTime(item.Length()) / 2, false},
+		{tokens.Cost(item.Length(), gossipRate) / 2, false},
 	} {
 		var g Gossip
 		for g.Admit(0, item, maxBroadcast) { // until the batch takes the tree

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/util/tokens"
 )
 
 const (
@@ -50,11 +52,6 @@ func ratesOf(broadcastRate int, roundBytes float64, interval time.Duration) rate
 	return rates{max(defaultRate, rounds), max(defaultRate/newShare, rounds), 1}
 }
 
-// timeFor returns the time in which a rate per second yields an amount.
-func timeFor(amount, rate float64) time.Duration {
-	return time.Duration(min(amount/rate, maxInterval.Seconds()) * float64(time.Second))
-}
-
 // A pacer decides when the node may send. It has three token buckets:
 //
 //	bucket    rate                capacity
@@ -69,10 +66,10 @@ type pacer struct {
 	began    time.Time     // polls follow it after whole intervals
 	rates    rates
 
-	sends, newBytes bucket
+	sends, newBytes tokens.Bucket
 
 	mu    sync.Mutex // guards bytes, from which a Direct spends too
-	bytes bucket
+	bytes tokens.Bucket
 }
 
 // volume is the size of a send.
@@ -114,10 +111,10 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 		capacity = 0
 	}
 	if isBacklog {
-		cost = timeFor(float64(sent.packets), p.backlogRate())
+		cost = tokens.Cost(sent.packets, p.backlogRate())
 	}
-	p.sends.spend(now, cost, capacity)
-	p.newBytes.spend(now, timeFor(float64(sent.newBytes), p.rates.newBytes), p.savingTime())
+	p.sends.Spend(now, cost, capacity)
+	p.newBytes.Spend(now, tokens.Cost(sent.newBytes, p.rates.newBytes), p.savingTime())
 	p.spendBytes(now, sent.bytes)
 }
 
@@ -126,14 +123,14 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 func (p *pacer) spendBytes(now time.Time, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.bytes.spend(now, timeFor(float64(bytes), p.rates.bytes), p.savingTime())
+	p.bytes.Spend(now, tokens.Cost(bytes, p.rates.bytes), p.savingTime())
 }
 
 // bytesPaidAt returns until when the bucket of bytes is in debt.
 func (p *pacer) bytesPaidAt() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.bytes.paidAt
+	return p.bytes.PaidAt()
 }
 
 // A demand says how soon a source needs the next send. The more urgent one is
@@ -162,18 +159,7 @@ func (p *pacer) due(d demand, sentAt time.Time) time.Time {
 	case more:
 		delay = p.gap()
 	}
-	return latest(sentAt.Add(delay), p.sends.paidAt, p.bytesPaidAt(), p.newBytes.paidAt)
-}
-
-// A bucket is a token bucket whose tokens are units of time. The zero value is
-// full.
-type bucket struct {
-	paidAt time.Time // until then it is in debt
-}
-
-// spend takes cost from a bucket that saves up to capacity.
-func (b *bucket) spend(now time.Time, cost, capacity time.Duration) {
-	b.paidAt = latest(b.paidAt, now.Add(-capacity)).Add(cost)
+	return latest(sentAt.Add(delay), p.sends.PaidAt(), p.bytesPaidAt(), p.newBytes.PaidAt())
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

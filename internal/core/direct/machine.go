@@ -1,6 +1,10 @@
 package direct
 
-import "time"
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/util/tokens"
+)
 
 const (
 	// maxOthers limits the size of the cluster. Beyond it, the writer needs longer for
@@ -50,7 +54,7 @@ type Machine struct {
 	marks    marks
 	hotKeys  hotKeys
 
-	bytes, packets, writes bucket
+	bytes, packets, writes tokens.Bucket
 	restsUntil             time.Time
 
 	waiting    [][]byte  // what Offer has accepted, and Take has not returned yet
@@ -81,20 +85,20 @@ func (m *Machine) reachesAll(now time.Time) bool {
 // Offer reports whether the route takes a write. It then keeps msg, and the caller
 // must see to a call of Take at the Deadline.
 func (m *Machine) Offer(now time.Time, msg []byte) bool {
-	copyTime := timeFor(len(msg)*m.others, m.limits.Bytes)
+	copyTime := tokens.Cost(len(msg)*m.others, m.limits.Bytes)
 	if m.others == 0 || m.others > maxOthers || len(msg) > m.limits.Longest || copyTime > maxCopyTime {
 		return false
 	}
-	if m.writes.paidAt.After(now) || m.bytes.paidAt.After(now) {
+	if m.writes.PaidAt().After(now) || m.bytes.PaidAt().After(now) {
 		m.restsUntil = now.Add(restTime)
 		return false
 	}
 	// Refused writes count too, so the rest lasts as long as an import.
-	m.writes.spend(now, timeFor(1, writeRate*max(1, m.limits.Scale)), writeBurst)
+	m.writes.Spend(now, tokens.Cost(1, writeRate*max(1, m.limits.Scale)), writeBurst)
 	if now.Before(m.restsUntil) || !m.reachesAll(now) || m.isStalled(now) {
 		return false
 	}
-	m.bytes.spend(now, time.Duration(float64(copyTime)/byteShare), m.limits.Burst)
+	m.bytes.Spend(now, time.Duration(float64(copyTime)/byteShare), m.limits.Burst)
 	m.link.sent += len(msg) * m.others
 	if len(m.waiting) == 0 {
 		m.waitsSince = now
@@ -109,7 +113,7 @@ func (m *Machine) isStalled(now time.Time) bool {
 
 // Deadline returns when Take must be called, which may be in the past. ok is false if
 // no write waits.
-func (m *Machine) Deadline() (at time.Time, ok bool) { return m.packets.paidAt, len(m.waiting) > 0 }
+func (m *Machine) Deadline() (at time.Time, ok bool) { return m.packets.PaidAt(), len(m.waiting) > 0 }
 
 // Take returns the waiting writes, oldest first. The caller sends them to all members,
 // and then calls Sent. spare is an earlier result, whose memory Take reuses.
@@ -124,7 +128,7 @@ func (m *Machine) Take(now time.Time, spare [][]byte) (msgs [][]byte) {
 
 // Sent is called with the number of packets that the result of Take has needed.
 func (m *Machine) Sent(now time.Time, packets int) {
-	m.packets.spend(now, timeFor(packets, packetRate*m.limits.Scale), packetBurst)
+	m.packets.Spend(now, tokens.Cost(packets, packetRate*m.limits.Scale), packetBurst)
 }
 
 // Marked is called for each message of a packet with the mark.
@@ -139,22 +143,4 @@ func (m *Machine) WasMarked(msg []byte) bool {
 // received.
 func (m *Machine) NeedsGossip(now time.Time, msg []byte) bool {
 	return !m.reachesAll(now) || !m.WasMarked(msg)
-}
-
-// A bucket is a token bucket whose tokens are units of time. The zero value is full.
-type bucket struct {
-	paidAt time.Time // until then it is in debt
-}
-
-// spend takes cost from a bucket that saves up to capacity.
-func (b *bucket) spend(now time.Time, cost, capacity time.Duration) {
-	if full := now.Add(-capacity); b.paidAt.Before(full) {
-		b.paidAt = full
-	}
-	b.paidAt = b.paidAt.Add(cost)
-}
-
-// timeFor returns the time in which a rate per second yields an amount.
-func timeFor(amount int, rate float64) time.Duration {
-	return time.Duration(min(float64(amount)/rate, time.Hour.Seconds()) * float64(time.Second)) // min prevents an overflow
 }
