@@ -104,7 +104,7 @@ var allowedImports = map[string][]string{
 	"core/bulk":        {"util/hashing", "util/recent", "core/swim", "util/task"},
 	"core/broadcast":   {"core/direct", "core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry", "util/tokens"},
 	"core/packet":      {"core/engine", "core/gossip", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
-	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
+	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/sockets", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/statesync":   {"util/address", "core/diagnose", "core/engine", "util/logging", "core/readiness", "core/stream", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/extension":   {"core/diagnose", "core/gossip", "core/join", "core/swim", "util/telemetry", "core/wire"},
 	"core/inspect":     {"core/bulk", "core/engine", "core/join", "core/packet", "core/statesync", "core/stream", "core/tap", "util/telemetry"},

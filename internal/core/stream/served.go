@@ -10,6 +10,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/sockets"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/address"
 	"github.com/memberlist/memberlist/internal/util/logging"
@@ -50,7 +51,7 @@ type served struct {
 
 // newServed returns the state of a new stream.
 func newServed(s *Server, nc net.Conn) *served {
-	c := &served{server: s, nc: nc, label: s.Label, quota: &s.ServedBytes, preface: math.MaxInt, copied: true}
+	c := &served{server: s, nc: nc, rw: sockets.Stream(nc), label: s.Label, quota: &s.ServedBytes, preface: math.MaxInt, copied: true}
 	c.nextReader(c, false)
 	return c
 }
@@ -265,5 +266,5 @@ func (c *served) sendError(err error) {
 func (c *served) write(msg []byte) error {
 	c.answered = true
 	const first = false // the other side has sent the first message
-	return c.server.write(c.nc, c.label, msg, first, c.compression)
+	return c.server.write(c.rw, c.label, msg, first, c.compression)
 }

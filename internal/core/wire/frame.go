@@ -113,9 +113,9 @@ func (f *Frame) AppendStream(dst []byte, nonce *Nonce, msg []byte) ([]byte, erro
 	return append(b, rest...), err
 }
 
-// minSeparate is the minimum size of a body that AppendStreamHead does not
+// MinSeparate is the minimum size of a body that AppendStreamHead does not
 // copy. For shorter bodies, a separate write would cost more than the copy.
-const minSeparate = 16 << 10
+const MinSeparate = 16 << 10
 
 // AppendStreamHead is AppendStream for a message that consists of two slices,
 // head and body. Without encryption, the end of a long message may be returned
@@ -160,7 +160,7 @@ func (f *Frame) appendStreamMessage(b, head, body []byte) (_, rest []byte) {
 		}
 	}
 	b = append(b, head...)
-	if len(body) < minSeparate {
+	if len(body) < MinSeparate {
 		return append(b, body...), nil
 	}
 	return b, body

@@ -92,10 +92,10 @@ func (s *StreamReader) UsePool(p Pool) { s.pool = p }
 // ReuseBuffer makes the reader use its buffer from the beginning again for the
 // next message. This overwrites the data that the reader has returned, so the
 // caller must not use this data any more. ReuseBuffer returns the size of the
-// buffer. If the buffer is long or contains a part of the next message,
-// ReuseBuffer changes nothing and returns 0.
-func (s *StreamReader) ReuseBuffer() int {
-	if w := &s.in; w.isPooled() || cap(w.buf) > firstChunk || len(w.unread()) > 0 {
+// buffer. If the buffer has grown beyond limit or contains a part of the next
+// message, ReuseBuffer changes nothing and returns 0.
+func (s *StreamReader) ReuseBuffer(limit int) int {
+	if w := &s.in; w.isPooled() || cap(w.buf) > max(firstChunk, limit) || len(w.unread()) > 0 {
 		return 0
 	}
 	s.in.buf, s.in.pos = s.in.buf[:0], 0

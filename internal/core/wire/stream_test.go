@@ -82,7 +82,7 @@ func TestStateRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		mustCopy := f.Key != nil || bodySize < minSeparate
+		mustCopy := f.Key != nil || bodySize < MinSeparate
 		mustNotCopy := !mustCopy && f.Compress == nil
 		if mustCopy && len(rest) > 0 || mustNotCopy && len(rest) == 0 {
 			t.Fatalf("%d bytes of a body of %d are not copied", len(rest), bodySize)
@@ -157,7 +157,7 @@ func TestRewindFreesMemory(t *testing.T) {
 	if _, err := s.UserMessage(); err != nil || reflect.ValueOf(s.inflater).IsZero() {
 		t.Fatalf("error %v; the message must need the decompressor", err)
 	}
-	if size := s.ReuseBuffer(); size != cap(s.in.buf) || size == 0 {
+	if size := s.ReuseBuffer(0); size != cap(s.in.buf) || size == 0 {
 		t.Errorf("Rewind returned %d, want the buffer size %d", size, cap(s.in.buf))
 	}
 	if !reflect.ValueOf(s.inflater).IsZero() || s.opened.buf != nil {
