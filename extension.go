@@ -33,7 +33,7 @@ func (m *Memberlist) attachLayer() {
 		})
 	}
 	var direct extension.Direct
-	if m.direct != nil {
+	if m.direct != nil && m.conf.Zone == "" { // a layer has its own routes between zones
 		direct = m.direct
 	}
 	m.shared = m.layer.Attach(extension.Node{

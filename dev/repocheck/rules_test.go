@@ -124,7 +124,7 @@ var allowedImports = map[string][]string{
 	"cluster/runner":   {"core/diagnose", "util/logging", "cluster/field", "cluster/majority", "cluster/owners", "cluster/rpc", "cluster/shards", "util/task", "util/text", "core/wire"},
 	"core/join":        {"util/address", "util/errno", "core/readiness", "util/task", "util/text"},
 	"core/direct":      {"util/hashing", "util/tokens"},
-	"core/outbox":      {"core/swim", "core/wire"},
+	"core/outbox":      {"core/swim", "util/tokens", "core/wire"},
 	"core/zone":        {"util/hashing"},
 	"cluster/admin":    {"cluster/kv", "cluster/majority"},
 	"cluster/kv":       {"cluster/field"},

@@ -97,9 +97,9 @@ func (d *Direct) NeedsGossip(msg []byte) bool {
 	return needs
 }
 
-// MembersChanged is called with the number of other members that are alive or suspect.
-func (d *Direct) MembersChanged(others int) {
-	d.locked(func(m *direct.Machine) { m.MembersChanged(others) })
+// MembersChanged calls direct.Machine.MembersChanged.
+func (d *Direct) MembersChanged(others, remote int) {
+	d.locked(func(m *direct.Machine) { m.MembersChanged(others, remote) })
 }
 
 // Observe is called for each event of the protocol.

@@ -12,7 +12,7 @@
 // # One hop and one copy
 //
 //   - Direct: the writer sends a small write to all members at once. Without it,
-//     frequent writes wait 20 ms for gossip (outboxtest.TestWritesTakeOneHop).
+//     a write takes several hops and more copies (outboxtest.TestWritesTakeOneHop).
 //
 //   - Mark (marks.go): a member does not gossip a message that has arrived with the
 //     mark. Without it, each member gets several copies in packets
@@ -41,6 +41,10 @@
 //     slow Delegate falls behind, and drops other messages
 //     (outboxtest.TestHotKeyIsLeftToGossip).
 //
+//   - Zones: only a few members may be in other zones, and a node with a NodeSelection has
+//     no direct route. Without it, more copies cross between zones than with gossip
+//     (outboxtest.TestLargeZonesKeepGossip). With a zone, only an Outbox uses the route.
+//
 // # Gossip returns when one copy may not arrive
 //
 //   - Loss: a node that has lost a probe's packet neither sends nor trusts marks for
@@ -58,8 +62,4 @@
 //   - Stall: writes that have waited for a second are dropped. Without it, a process
 //     that resumes sends outdated values as if they were new
 //     (direct.TestStalledWritesAreDropped).
-//
-//   - Zones: a node with a zone or a NodeSelection has no direct route. Without it, each
-//     write crosses between zones once for each member
-//     (outboxtest.TestZonesKeepGossip).
 package direct

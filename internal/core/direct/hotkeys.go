@@ -22,7 +22,7 @@ type hotKeys [numKeys]struct {
 }
 
 // Rewrites records a write, and reports whether it replaces one that was made a moment
-// ago. The caller then leaves it to gossip. The empty key replaces nothing.
+// ago. The caller then does not offer it. The empty key replaces nothing.
 func (m *Machine) Rewrites(now time.Time, key string) bool {
 	if key == "" {
 		return false

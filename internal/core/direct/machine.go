@@ -10,6 +10,9 @@ const (
 	// maxOthers limits the size of the cluster. Beyond it, the writer needs longer for
 	// its system calls than gossip for its hops.
 	maxOthers = 127
+	// maxRemote limits the members in other zones. Gossip sends about as many copies
+	// between zones.
+	maxRemote = 10
 	// maxCopyTime is the most that all copies of a write may take at Limits.Bytes. By
 	// default that is 17 kB, the burst that gossip also puts on the link.
 	maxCopyTime = 30 * time.Millisecond
@@ -49,6 +52,7 @@ type Machine struct {
 	limits Limits
 
 	others   int       // members that are alive or suspect, without this node
+	remote   int       // those of them in another zone
 	joinedAt time.Time // when one has last joined
 	link     link
 	marks    marks
@@ -64,8 +68,9 @@ type Machine struct {
 // New returns a Machine without members.
 func New(limits Limits) *Machine { return &Machine{limits: limits} }
 
-// MembersChanged is called with the number of other members that are alive or suspect.
-func (m *Machine) MembersChanged(others int) { m.others = others }
+// MembersChanged is called with the number of other members that are alive or suspect,
+// and how many of them are in another zone.
+func (m *Machine) MembersChanged(others, remote int) { m.others, m.remote = others, remote }
 
 // Joined is called when a member has joined.
 func (m *Machine) Joined(now time.Time) { m.joinedAt = now }
@@ -86,7 +91,7 @@ func (m *Machine) reachesAll(now time.Time) bool {
 // must see to a call of Take at the Deadline.
 func (m *Machine) Offer(now time.Time, msg []byte) bool {
 	copyTime := tokens.Cost(len(msg)*m.others, m.limits.Bytes)
-	if m.others == 0 || m.others > maxOthers || len(msg) > m.limits.Longest || copyTime > maxCopyTime {
+	if m.others == 0 || m.others > maxOthers || m.remote > maxRemote || len(msg) > m.limits.Longest || copyTime > maxCopyTime {
 		return false
 	}
 	if m.writes.PaidAt().After(now) || m.bytes.PaidAt().After(now) {

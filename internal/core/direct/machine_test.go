@@ -13,7 +13,7 @@ var (
 
 func newMachine(others int) *Machine {
 	m := New(Limits{Longest: 1300, Bytes: 576 << 10, Burst: 250 * time.Millisecond, Scale: 1})
-	m.MembersChanged(others)
+	m.MembersChanged(others, 0)
 	return m
 }
 
@@ -28,6 +28,15 @@ func TestOnlySmallWritesInSmallClusters(t *testing.T) {
 	}{{0, 1, false}, {1, 1300, true}, {1, 1301, false}, {29, 500, true}, {29, 1000, false}, {127, 100, true}, {128, 1, false}} {
 		if got := newMachine(c.others).Offer(epoch, make([]byte, c.length)); got != c.want {
 			t.Errorf("Offer of %d bytes for %d members returns %t", c.length, c.others, got)
+		}
+	}
+}
+
+func TestFewMembersInOtherZones(t *testing.T) {
+	for remote, want := range map[int]bool{10: true, 11: false} {
+		m := newMachine(20)
+		if m.MembersChanged(20, remote); m.Offer(epoch, write) != want {
+			t.Errorf("with %d members in other zones, Offer returns %t", remote, !want)
 		}
 	}
 }

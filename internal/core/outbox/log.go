@@ -20,6 +20,7 @@ type Message struct {
 	IsOwn bool // it is from Put
 
 	IsDirect bool // its writer sends it to each member: see package direct
+	IsHot    bool // its key was written a moment ago, so it will probably be replaced soon
 }
 
 func (m *Message) cost() int { return len(m.Key) + len(m.Body) + entryCost }
@@ -30,7 +31,7 @@ type entry struct {
 	seq        Seq
 	addedAt    time.Time
 	keyWaited  time.Duration // before addedAt, in replaced messages that gossip has not carried either
-	isLazy     bool          // gossip has carried it from the start, so its bundle could wait
+	isLazy     bool          // packets have carried it from the start, so its bundle could wait
 	isGossiped bool          // then or later
 	isGap      bool
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -58,7 +59,7 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 		}
 	case "wait": // DURATION
 		s.runUntil(s.now.Add(s.duration(args[0])))
-	case "ring": // MEMBER...: a suspect ends with ?, and each ' is a new incarnation
+	case "ring": // MEMBER...: a suspect ends with ?, each ' is a new incarnation, and @ precedes another zone
 		s.ring.Seats = seatsOf(args)
 		s.m.MembersChanged(s.now, len(args))
 	case "prefer": // MEMBER
@@ -78,22 +79,26 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 
 func seatsOf(members []string) (seats []swim.Seat) {
 	for _, text := range members {
+		_, zone, _ := strings.Cut(text, "@")
 		seats = append(seats, swim.Seat{
 			Identity: &swim.Identity{Name: text[:1]}, Incarnation: uint32(strings.Count(text, "'")), IsSuspect: strings.HasSuffix(text, "?"),
+			Zone: zone,
 		})
 	}
 	return seats
 }
 
-// add runs "put MESSAGE [SIZE]" and "forward MESSAGE [SIZE]".
+// add runs "put MESSAGE [SIZE]" and "forward MESSAGE [SIZE]". "direct" is a put that takes
+// the direct route, and "hot" is a put of a hot key.
 func (s *scenario) add(verb string, args []string) bool {
-	if verb != "put" && verb != "forward" {
+	if !slices.Contains([]string{"put", "forward", "direct", "hot"}, verb) {
 		return false
 	}
 	key, _, _ := strings.Cut(args[0], "=")
 	body := make([]byte, s.number(append(args, "100")[1]))
 	copy(body, args[0])
-	switch gossip, err := s.m.Add(s.now, Message{Key: key, Body: body, IsOwn: verb == "put"}, s.queued); {
+	msg := Message{Key: key, Body: body, IsOwn: verb != "forward", IsDirect: verb == "direct", IsHot: verb == "hot"}
+	switch gossip, err := s.m.Add(s.now, msg, s.queued); {
 	case err != nil:
 		s.print("%s: %v", args[0], err)
 	case gossip:

@@ -78,6 +78,7 @@ func compareOnRing(a, b *member) int {
 
 // A Ring has the other members that are alive or suspect, for an Outbox.
 type Ring struct {
+	Zone      string // of this node
 	Seats     []Seat // the selected ones, as they follow this node
 	Preferred []Seat // Selection.Preferred, if there is one
 }
@@ -87,6 +88,7 @@ type Seat struct {
 	*Identity
 	Incarnation uint32
 	IsSuspect   bool
+	Zone        string
 }
 
 // Peer returns the destination of streams to the member.
@@ -94,8 +96,11 @@ func (s Seat) Peer() Peer { return s.target().Peer }
 
 // Ring overwrites r with the current ring, and reuses its memory.
 func (n *node) Ring(r *Ring) {
-	seatOf := func(x *member) Seat { return Seat{x.Identity, x.incarnation, x.state == Suspect} }
+	seatOf := func(x *member) Seat { return Seat{x.Identity, x.incarnation, x.state == Suspect, x.zone()} }
 	r.Seats, r.Preferred = r.Seats[:0], r.Preferred[:0]
+	if n.self != nil {
+		r.Zone = n.self.zone()
+	}
 	for _, x := range n.ring() {
 		r.Seats = append(r.Seats, seatOf(x))
 	}

@@ -44,6 +44,20 @@ func (n *node) GossipZone() string {
 	return n.self.zone()
 }
 
+// NumRemote returns how many members that are alive or suspect are outside this
+// node's zone. Without a zone, that is 0.
+func (n *node) NumRemote() (remote int) {
+	if n.self == nil || n.self.zone() == "" {
+		return 0
+	}
+	for _, x := range n.table.order {
+		if isPresent(x) && x.zone() != n.self.zone() {
+			remote++
+		}
+	}
+	return remote
+}
+
 // usesZones reports whether the zones decide who receives gossip. A Selection has
 // priority.
 func (n *node) usesZones() bool {

@@ -174,7 +174,7 @@ func TestGossipReturnsOnSlowLink(t *testing.T) {
 	})
 }
 
-func TestZonesKeepGossip(t *testing.T) {
+func TestLargeZonesKeepGossip(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.setup = func(i int, conf *memberlist.Config, _ *store) { conf.Zone = []string{"east", "west"}[min(1, i/2)] }
 		c.grow(14)

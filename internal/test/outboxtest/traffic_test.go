@@ -59,8 +59,8 @@ func TestBusyWriterSharesBundles(t *testing.T) {
 			writes = append(writes, c.put(c.stores[0], 1, 2000)...)
 			time.Sleep(time.Millisecond)
 		}
-		c.wantWithin(100*time.Millisecond, writes, c.stores)
-		if bundles := c.bundles.Load(); bundles > 100 {
+		c.wantWithin(5*time.Millisecond, writes, c.stores)
+		if bundles := c.bundles.Load(); bundles > 400 { // in both directions
 			t.Errorf("500 messages within half a second have taken %d bundles", bundles)
 		}
 	})
