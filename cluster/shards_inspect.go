@@ -23,7 +23,9 @@ type ShardsInfo struct {
 	EarlyReturns uint64 // callbacks that have returned or panicked before their context was canceled
 }
 
-// ShardMove says that shards were assigned to another member.
+// ShardMove says that shards have gone to another member. A node lists only the
+// moves since it has joined, and those between other members up to five probe
+// intervals late. It may list moves in quick succession as one.
 type ShardMove struct {
 	Time     time.Time
 	From, To string // "" for no member
