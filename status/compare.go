@@ -29,8 +29,14 @@ const (
 
 // comparison shows whether the members agree who is a member.
 type comparison struct {
-	Groups []view   `json:"groups"`           // the largest one first
-	Silent []string `json:"silent,omitempty"` // members that did not answer
+	// Agree means that all members have answered with the same list, and that none
+	// has failed. A failed member may be on the other side of a partition.
+	Agree bool `json:"agree"`
+
+	Groups  []view   `json:"groups"`            // the largest one first
+	Silent  []string `json:"silent,omitempty"`  // members that did not answer
+	Failed  []string `json:"failed,omitempty"`  // members that no list has as alive; they were not asked
+	Skipped int      `json:"skipped,omitempty"` // the number of members beyond maxAsked
 }
 
 // view is a list of members that several members have in common.
@@ -41,57 +47,91 @@ type view struct {
 	Extra   []string `json:"extra,omitempty"`   // members that are missing in the largest group
 }
 
+// table has the names of the members that one member knows.
+type table struct {
+	alive []string // or suspect; sorted
+	dead  []string
+}
+
+func tableOf(nodes []*memberlist.Node) (t table) {
+	for _, n := range nodes {
+		switch n.State {
+		case memberlist.StateAlive, memberlist.StateSuspect:
+			t.alive = append(t.alive, n.Name)
+		case memberlist.StateDead:
+			t.dead = append(t.dead, n.Name)
+		}
+	}
+	slices.Sort(t.alive)
+	return t
+}
+
 // compare asks the members which members they see, and compares the answers.
 func compare(ctx context.Context, list *memberlist.Memberlist) comparison {
-	self, asked := list.LocalNode().Name, list.Members()
-	rand.Shuffle(len(asked), func(i, j int) { asked[i], asked[j] = asked[j], asked[i] })
-	var mu sync.Mutex // guards lists
-	lists := map[string][]string{self: aliveNames(list.Members())}
-	asked = slices.DeleteFunc(asked, func(n *memberlist.Node) bool { return n.Name == self })
-	asked = asked[:min(len(asked), maxAsked)]
-	task.ForEach(asked, askedAtOnce, func(_ int, n *memberlist.Node) {
+	var own, others []*memberlist.Node
+	self := list.LocalNode().Name
+	for _, row := range list.MemberTable() {
+		own = append(own, row.Node)
+		if row.Node.Name != self && row.Node.State <= memberlist.StateSuspect {
+			others = append(others, row.Node)
+		}
+	}
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	asked := others[:min(len(others), maxAsked)]
+	tables, silent := ask(ctx, list, asked)
+	tables[self] = tableOf(own)
+	c := comparison{Groups: group(tables), Silent: silent, Failed: failed(tables), Skipped: len(others) - len(asked)}
+	c.Agree = len(c.Groups) == 1 && slices.Equal(c.Groups[0].Members, tables[self].alive) && len(c.Failed) == 0
+	return c
+}
+
+// ask returns the tables of the members that answer, and the sorted names of the rest.
+func ask(ctx context.Context, list *memberlist.Memberlist, members []*memberlist.Node) (tables map[string]table, silent []string) {
+	var mu sync.Mutex // guards the results
+	tables = make(map[string]table)
+	task.ForEach(members, askedAtOnce, func(_ int, n *memberlist.Node) {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		nodes, err := list.MembersOf(ctx, n)
-		if err != nil {
-			return
-		}
 		mu.Lock()
 		defer mu.Unlock()
-		lists[n.Name] = aliveNames(nodes)
+		if err != nil {
+			silent = append(silent, n.Name)
+		} else {
+			tables[n.Name] = tableOf(nodes)
+		}
 	})
-	result := comparison{Groups: group(lists)}
-	for _, n := range asked {
-		if lists[n.Name] == nil {
-			result.Silent = append(result.Silent, n.Name)
-		}
-	}
-	slices.Sort(result.Silent)
-	return result
+	slices.Sort(silent)
+	return tables, silent
 }
 
-// aliveNames returns the sorted names of the members that are alive or suspect.
-func aliveNames(nodes []*memberlist.Node) []string {
-	names := make([]string, 0, len(nodes))
-	for _, n := range nodes {
-		if n.State <= memberlist.StateSuspect {
-			names = append(names, n.Name)
+// failed returns the sorted names of the members that are dead in some table, and alive
+// in none. All tables count, because this node may have joined after a failure.
+func failed(tables map[string]table) []string {
+	dead := make(map[string]bool)
+	for _, t := range tables {
+		for _, name := range t.dead {
+			dead[name] = true
 		}
 	}
-	slices.Sort(names)
-	return names
+	for _, t := range tables {
+		for _, name := range t.alive {
+			delete(dead, name)
+		}
+	}
+	return slices.Sorted(maps.Keys(dead))
 }
 
-// group groups members by their lists. lists contains the list of each member.
-func group(lists map[string][]string) []view {
+// group groups members by the living members in their tables.
+func group(tables map[string]table) []view {
 	byList, all := make(map[string]*view), make(map[string]bool)
-	for _, name := range slices.Sorted(maps.Keys(lists)) {
-		key := strings.Join(lists[name], "\x00")
+	for _, name := range slices.Sorted(maps.Keys(tables)) {
+		key := strings.Join(tables[name].alive, "\x00")
 		if byList[key] == nil {
-			byList[key] = &view{Alive: len(lists[name])}
+			byList[key] = &view{Alive: len(tables[name].alive)}
 		}
 		byList[key].Members = append(byList[key].Members, name)
-		for _, seen := range lists[name] {
+		for _, seen := range tables[name].alive {
 			all[seen] = true
 		}
 	}
@@ -103,7 +143,7 @@ func group(lists map[string][]string) []view {
 		return cmp.Or(cmp.Compare(len(b.Members), len(a.Members)), cmp.Compare(b.Alive, a.Alive), cmp.Compare(a.Members[0], b.Members[0]))
 	})
 	for i := range groups {
-		own, largest := lists[groups[i].Members[0]], lists[groups[0].Members[0]]
+		own, largest := tables[groups[i].Members[0]].alive, tables[groups[0].Members[0]].alive
 		for _, name := range slices.Sorted(maps.Keys(all)) {
 			if _, sees := slices.BinarySearch(own, name); !sees {
 				groups[i].Missing = append(groups[i].Missing, name)

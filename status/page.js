@@ -38,15 +38,19 @@ const compare = (a, b) => isNumber(a) && isNumber(b) ? a - b : collate(String(a 
 const list = names => names.length > 1 ? names.slice(0, -1).join(", ") + " and " + names.at(-1) : names.join("");
 const plural = (n, noun) => n + " " + noun + (n === 1 ? "" : "s");
 const span = s => s < 60 ? s + " s" : s < 3600 ? Math.floor(s / 60) + " min" : s < 172800 ? Math.floor(s / 3600) + " h" : Math.floor(s / 86400) + " d";
-const age = t => span(Math.max(0, Math.round((Date.parse(data.time) - Date.parse(t)) / 1000)));
+const seconds = t => Math.max(0, Math.round((Date.parse(data.time) - Date.parse(t)) / 1000));
+const age = t => span(seconds(t));
 const ms = us => !us ? "–" : us < 1000 ? us + " µs" : (us / 1000).toFixed(us < 10000 ? 1 : 0) + " ms";
 const short = n => n >= 1e6 ? (n / 1e6).toFixed(1) + " M" : n >= 1e4 ? Math.round(n / 1e3) + " k" : String(Math.round(n * 10) / 10);
 
-// clock returns a time of day, with the date unless it is today.
+// clock returns a time of day, with the date unless it is today. The node sends its
+// local times, which also appear in its explanations and its log. So the page does not
+// convert them to the browser's time zone.
 function clock(t) {
-  const at = new Date(t), day = {month: "short", day: "numeric"};
-  return (at.toDateString() === new Date(data.time).toDateString() ? "" : at.toLocaleDateString("en", day) + " ") + at.toTimeString().slice(0, 8);
+  const date = t.slice(0, 10), day = {month: "short", day: "numeric", timeZone: "UTC"};
+  return (date === data.time.slice(0, 10) ? "" : new Date(date).toLocaleDateString("en", day) + " ") + t.slice(11, 19);
 }
+const timeZone = t => "UTC" + (t.match(/[+-]\d\d:\d\d$/)?.[0] ?? "");
 
 // condition returns the status of a living member unless it is serving, and
 // otherwise its state.
@@ -144,7 +148,7 @@ function stat(i, title, now, unit, values, format) {
   const path = (values.length === 1 ? [...values, ...values] : values).map((v, i) => (i ? "L" : "M") + (i / n * 100).toFixed(2) + " " + (40 - v / max * 37).toFixed(2)).join("");
   line.setAttribute("d", path); area.setAttribute("d", path && path + "L100 40L0 40Z");
   text(card.firstChild, title); text(card.querySelector(".value span"), now); text(card.querySelector("small"), unit);
-  text(card.lastChild.children[0], span(values.length * 10) + " ago"); text(card.lastChild.children[1], top ? "max " + format(top) : "");
+  text(card.lastChild.children[0], span(Math.min(values.length * 10, seconds(data.start))) + " ago"); text(card.lastChild.children[1], top ? "max " + format(top) : "");
 }
 
 const rows = keyed(() => {
@@ -167,7 +171,7 @@ function fill(tr, m) {
   text(name.firstChild, m.name); name.title = m.name;
   text(addr, m.addr); text(zone, m.zone);
   text(state.lastChild, m.state === "alive" && m.status || m.state); state.firstChild.className = "dot " + condition(m); state.title = m.check || m.cause || "";
-  text(since, age(m.since)); since.title = new Date(m.since).toLocaleString();
+  text(since, age(m.since)); since.title = clock(m.since);
   text(rtt, m.self ? "this node" : ms(m.rtt)); text(distance, m.self ? "" : ms(m.distance));
   text(meta.firstChild, described); meta.title = described;
 }
@@ -199,7 +203,7 @@ function groupings(d) {
   }).map(([k]) => k).filter(Boolean).sort(collate);
   select.hidden = !keys.length;
   if (select.keys !== keys.join()) {
-    const chosen = select.keys ? select.value : d.members.length >= manyMembers ? "zone" : "";
+    const chosen = select.keys ? select.value : saved.get("group") ?? (d.members.length >= manyMembers ? "zone" : "");
     select.keys = keys.join();
     select.replaceChildren(new Option("not grouped", ""), ...keys.map(k => new Option("by " + k, k)));
     select.value = keys.includes(chosen) ? chosen : "";
@@ -246,14 +250,16 @@ function color(name) {
 }
 
 // shardCard shows each shard as a square in the color of its owner, and the
-// latest moves. Pointing at an owner shows only its shards.
+// latest moves. Pointing at an owner shows only its shards. A click on a square, or
+// its number in the field, names its owner.
+const shardField = () => el("div", "lookup", el("label", "", "Shard ", Object.assign(el("input"), {type: "number", min: 0, placeholder: "number"})), el("output", "any"));
 const shardCards = keyed(name => Object.assign(
-  el("section", "card shards", el("div", "bar", el("h2", "", `Shards “${name}”`), el("span", "soft any")), el("div"), el("div", "owners"), el("ul")),
+  el("section", "card shards", el("div", "bar", el("h2", "", `Shards “${name}”`), el("span", "soft any")), el("div"), el("div", "owners"), shardField(), el("ul")),
   {owners: keyed(owner => el("span", "", el("span", "dot"), button(owner, () => details(owner)), el("span", "soft"))),
     moves: keyed(m => el("li", "any", el("span", "soft mono", clock(m.time)), moveText(m)))}));
 const moveText = m => plural(m.shards, "shard") + (!m.from ? ` assigned to ${m.to}` : !m.to ? ` of ${m.from} left without an owner` : ` moved from ${m.from} to ${m.to}`);
 function shardCard(s) {
-  const card = shardCards.get(s.name, s.name), [bar, squares, owners, moves] = card.children, names = Object.keys(s.owners).sort(collate), ownerOf = [];
+  const card = shardCards.get(s.name, s.name), [bar, squares, owners, lookup, moves] = card.children, names = Object.keys(s.owners).sort(collate), ownerOf = [];
   for (const name of names) for (const shard of s.owners[name]) ownerOf[shard] = name;
   const free = s.count - names.reduce((n, name) => n + s.owners[name].length, 0);
   const where = s.count === 1 ? [free ? "singleton without an owner" : `singleton on ${names[0]}`, s.running && "running here"] :
@@ -262,16 +268,22 @@ function shardCard(s) {
   arrange(owners, names.map(name => {
     const owner = card.owners.get(name, name), point = on => { card.pointed = on ? name : undefined; data.shards.forEach(shardCard); };
     owner.style.setProperty("--owner", color(name));
-    owner.onmouseenter = () => point(true); owner.onmouseleave = () => point(false);
+    owner.onpointerenter = () => point(true); owner.onpointerleave = () => point(false);
     text(owner.lastChild, " " + s.owners[name].length);
     return owner;
   }));
   squares.className = "squares" + (s.count > 1024 ? " many" : "") + (names.includes(card.pointed) ? " pointed" : "");
   resize(squares, s.count, "i");
+  const field = lookup.querySelector("input"), chosen = field.valueAsNumber;
+  lookup.hidden = s.count === 1; set(field, "max", String(s.count - 1));
+  field.oninput = () => shardCard(s);
+  squares.onclick = e => { if (e.target !== squares) { field.value = [...squares.children].indexOf(e.target); shardCard(s); } };
+  text(lookup.lastChild, field.value === "" ? "Enter a number or select a square to see its owner." : !field.validity.valid ? `does not exist: the numbers are 0 to ${s.count - 1}.` :
+    ownerOf[chosen] ? `is assigned to ${ownerOf[chosen]}.` : "has no owner.");
   [...squares.children].forEach((cell, shard) => {
     const name = ownerOf[shard], title = `shard ${shard}: ${name ?? "no owner"}`;
     if (cell.title !== title) { cell.title = title; cell.style.setProperty("--owner", name ? color(name) : ""); }
-    set(cell, "className", !name ? "nobody" : name === card.pointed ? "own" : "");
+    set(cell, "className", (!name ? "nobody" : name === card.pointed ? "own" : "") + (shard === chosen ? " chosen" : ""));
   });
   arrange(moves, s.moves.map(m => card.moves.get(JSON.stringify(m), m)));
   moves.hidden = !s.moves.length;
@@ -299,7 +311,7 @@ function kvCard(k) {
 }
 
 const events = keyed(h => el("li", "", el("span", "soft mono"), h.member ? button(h.member, () => details(h.member)) : el("b"), el("span", "any", h.text)));
-function history(d) {
+function recentEvents(d) {
   const seen = new Map(); // equal entries get different keys
   arrange($("history"), (d.history.length ? d.history : [{member: "", text: "Nothing has happened yet."}]).map(h => {
     let key = h.time + h.member + h.text; seen.set(key, (seen.get(key) || 0) + 1); key += seen.get(key);
@@ -336,6 +348,7 @@ function table(key, s) {
     keys.forEach((k, i) => {
       const v = cell(r, k);
       set(tr.children[i], "className", typeof v === "number" ? "mono num" : "mono wrap");
+      if (tr.children[i].dataset.column !== k) tr.children[i].dataset.column = k; // its caption on a phone
       text(tr.children[i], v && typeof v === "object" ? JSON.stringify(v) : v);
     });
     return tr;
@@ -370,16 +383,17 @@ function sections(d) {
 function render() {
   const d = data, s = d.samples, last = a => a.length ? a.at(-1) : 0;
   document.title = d.node + " · memberlist";
-  text($("name"), d.node); text($("address"), d.address); text($("clock"), "running for " + age(d.start));
+  text($("name"), d.node); text($("address"), d.address); text($("clock"), `running for ${age(d.start)} · times in ${timeZone(d.time)}`);
   summary(d); problems(d);
   stat(0, "Members", (d.counts.alive || 0) + (d.counts.suspect || 0), "alive", s.members, short);
   stat(1, "Round trip", ms(d.rtt), "median", s.rtt, ms);
   stat(2, "Packets", short(last(s.packets)), "per second", s.packets, short);
   stat(3, "Dropped", short(d.dropped), "in total", s.drops, n => short(n) + " in 10 s");
-  members(d); comparison(d); groupings(d); map(d); history(d); backlog(d.stats.Queued || {}); store(d.store); sections(d);
+  members(d); comparison(d); groupings(d); map(d); recentEvents(d); backlog(d.stats.Queued || {}); store(d.store); sections(d);
   arrange($("shards"), (d.shards || []).map(shardCard));
   arrange($("kvs"), (d.kvs || []).map(kvCard));
   shardCards.next(); kvCards.next();
+  if ($("details").open) updateDetails();
 }
 
 // locate returns the address of this page with further parameters. A proxy may have
@@ -406,50 +420,94 @@ async function request(parameters) {
 const noAnswer = "This node does not answer.";
 const parse = body => { try { return parseExact(body); } catch { throw new Error("The server answered with another page. Is a login required?"); } };
 
-async function details(name) {
-  const m = data.members.find(m => m.name === name), facts = [];
-  const fact = (k, v) => { if (v) facts.push(el("dt", "", k), el("dd", "", v)); };
-  if (m) {
-    const host = m.addr.replace(/:\d+$/, ""), own = data.address.replace(/:\d+$/, "");
-    fact("address", m.addr); fact("state", `${m.state} since ${clock(m.since)}, for ${age(m.since)}`); fact("round trip", m.rtt ? ms(m.rtt) : "");
-    fact("distance", m.distance ? ms(m.distance) : ""); fact("status", m.status); fact("check", m.check); fact("metadata", m.text);
-    for (const [k, v] of m.pairs) fact(k, v || '""');
-    if (data.page && host !== own) { const a = el("a", "", data.page.replace("HOST", host)); a.href = a.textContent; fact("its own page", a); }
-  }
-  text($("d-name"), name); text($("d-text"), "…"); $("d-facts").replaceChildren(...facts);
+// ranges returns sorted numbers in the form "1, 4–6".
+const ranges = all => all.map((n, i) => all[i - 1] !== n - 1 ? (i ? ", " : "") + n : all[i + 1] !== n + 1 ? "–" + n : "").join("");
+
+// factsOf returns the captions and values in the dialog of a member.
+function factsOf(m) {
+  if (!m) return [["state", "not in this node’s table of members"]];
+  const host = a => a.replace(/:\d+$/, ""), page = host(m.addr) !== host(data.address) && data.page?.replace("HOST", host(m.addr));
+  const shards = (data.shards || []).filter(s => Object.hasOwn(s.owners, m.name)).map(s => [`shards “${s.name}”`, ranges(s.owners[m.name])]);
+  return [["address", m.addr], ["state", `${m.state} since ${clock(m.since)}, for ${age(m.since)}`], ["round trip", m.rtt && ms(m.rtt)],
+    ["distance", m.distance && ms(m.distance)], ["status", m.status], ["check", m.check], ...shards, ["metadata", m.text],
+    ...[...m.pairs].map(([k, v]) => [k, v || '""']), ["its own page", page, "a"]].filter(fact => fact[1]);
+}
+
+// shown is the member in the dialog. Its other fields say for which state, and when,
+// the explanation was requested.
+let shown = null;
+function details(name) {
+  shown = {name};
+  text($("d-name"), name); text($("d-text"), "…");
   if (!$("details").open) $("details").showModal();
+  $("details").scrollTop = 0;
+  updateDetails();
+}
+
+const factRows = keyed(tag => el("div", "", el("dt"), el("dd", "", el(tag))));
+function updateDetails() {
+  const m = data.members.find(m => m.name === shown.name), seen = new Map(); // a tag may be called "state"
+  arrange($("d-facts"), factsOf(m).map(([caption, value, tag = "span"]) => {
+    seen.set(caption, (seen.get(caption) || 0) + 1);
+    const row = factRows.get([seen.get(caption), tag, caption].join(), tag), content = row.lastChild.firstChild;
+    text(row.firstChild, caption); text(content, value);
+    if (tag === "a") set(content, "href", value);
+    return row;
+  }));
+  factRows.next();
+  explain(m);
+}
+
+// explain requests the explanation again when the member has changed, and from time to
+// time because it has durations. The node connects to a failing member for each request,
+// which is why those become rarer: see recheckInterval in causes.go.
+async function explain(m) {
+  const state = JSON.stringify([m?.state, m?.since, m?.cause, m?.status, m?.check, data.history.find(h => h.member === shown.name)]);
+  const pause = m?.state === "alive" && !m.cause ? 1 : Math.min(Math.max(m ? seconds(m.since) / 10 : 60, 5), 60);
+  const isSelected = !getSelection().isCollapsed && getSelection().containsNode($("d-text"), true);
+  if (shown.isWaiting || state === shown.state && (isSelected || seconds(shown.time) < pause)) return;
+  const asked = Object.assign(shown, {state, time: data.time, isWaiting: true});
   let answer;
-  try { answer = await request({get: "explain", member: name}); } catch (e) { answer = e.message; }
-  if ($("d-name").textContent === name) text($("d-text"), answer.trim());
+  try { answer = await request({get: "explain", member: asked.name}); } catch (e) { answer = e.message; asked.state = null; }
+  asked.isWaiting = false;
+  if (shown === asked) text($("d-text"), answer.trim());
 }
 
 // The answer to "Do they agree?" is shown with its age, and only until this node
-// sees other members than when it asked.
+// sees other members than when it asked. A new suspicion also ends a yes.
 let question = null;
-const membership = d => d.members.filter(m => m.state === "alive" || m.state === "suspect").map(m => m.name).join("\0");
+const namesIn = (d, ...states) => d.members.filter(m => states.includes(m.state)).map(m => m.name);
+const membership = d => namesIn(d, "alive", "suspect").join("\0");
 function comparison(d) {
-  if (question && question.members !== membership(d)) {
+  const isInDoubt = question?.agree && namesIn(d, "suspect").some(name => !question.suspects.includes(name));
+  if (isInDoubt || question && question.members !== membership(d)) {
     question = null;
     text($("views"), "The members have changed since you asked. Ask again.");
   }
   text($("asked"), question ? `Asked at ${when(question.time)}.` : "");
 }
 
-function comparisonLines({groups, silent}) {
-  const lines = [], few = a => a.length > 5 ? a.slice(0, 4).join(", ") + ` and ${a.length - 4} more` : list(a);
-  if (groups.length === 1 && groups[0].members.length === 1) lines.push("No other member has answered.");
-  else if (groups.length === 1) lines.push(`Yes: ${plural(groups[0].members.length, "member")} answered, and all see the same ${groups[0].alive} members.`);
-  else for (const g of groups) lines.push(`${few(g.members)} see${g.members.length > 1 ? "" : "s"} ${plural(g.alive, "member")}` + (g.missing ? `, but not ${few(g.missing)}` : "") + (g.extra ? `, and also ${few(g.extra)}` : "") + ".");
+function comparisonLines({agree, groups, silent, failed, skipped}) {
+  const lines = [], few = a => a.length > 5 ? a.slice(0, 4).join(", ") + ` and ${a.length - 4} more` : list(a), [first] = groups;
+  if (groups.length > 1) lines.push("No.", ...groups.map(g => `${few(g.members)} see${g.members.length > 1 ? "" : "s"} ${plural(g.alive, "member")}` +
+    (g.missing ? `, but not ${few(g.missing)}` : "") + (g.extra ? `, and also ${few(g.extra)}` : "") + "."));
+  else if (first.members.length === 1) lines.push("No other member has answered.");
+  else lines.push(`${agree ? "Yes:" : "Not known: only"} ${first.members.length} members answered, and ${agree ? "all" : "these"} see the same ${plural(first.alive, "member")}.`);
   if (silent) lines.push(`No answer from ${few(silent)}.`);
+  if (failed) lines.push(`${few(failed)} ${failed.length > 1 ? "count as failed, and were" : "counts as failed, and was"} not asked. A failed member may still run on the other side of a partition.`);
+  if (skipped) lines.push(`The node asks only a random sample, which left out ${plural(skipped, "member")}.`);
   return lines;
 }
 
 $("compare").onclick = async () => {
   if (!data) return;
-  const asked = question = {time: data.time, members: membership(data)};
+  const asked = question = {time: data.time, members: membership(data), suspects: namesIn(data, "suspect")};
   $("comparison").hidden = false; text($("views"), "Asking the other members …"); comparison(data);
   let lines;
-  try { lines = comparisonLines(parse(await request({get: "compare"}))); } catch (e) { lines = [e.message]; }
+  try {
+    const answer = parse(await request({get: "compare"}));
+    asked.agree = answer.agree; lines = comparisonLines(answer);
+  } catch (e) { lines = [e.message]; }
   if (question === asked) $("views").replaceChildren(...lines.map(l => el("div", "", l)));
 };
 
@@ -457,6 +515,7 @@ $("compare").onclick = async () => {
 function showStale(reason) {
   document.body.classList.add("stale");
   announce("dead", reason + (data ? ` The page shows the state of ${clock(data.time)}.` : ""));
+  text($("d-stale"), $("summary").textContent);
 }
 
 // update reads the data. A late answer is announced but awaited, because the
@@ -476,10 +535,22 @@ async function update() {
 }
 document.onvisibilitychange = () => { if (nextUpdate && !document.hidden) update(); };
 
+// The fragment of the address has the filters, so a reload or a link keeps them.
+const saved = new URLSearchParams(location.hash.slice(1));
+function save(...ids) {
+  for (const id of ids) if ($(id).value || id === "group") saved.set(id, $(id).value); else saved.delete(id);
+  const url = new URL(document.URL);
+  url.hash = saved;
+  try { history.replaceState(null, "", url); } catch { /* browsers limit the rate of these calls */ }
+}
+$("filter").value = saved.get("filter") ?? "";
+$("state").value = saved.get("state") ?? "";
+if ($("state").selectedIndex < 0) $("state").value = "";
+
 const nextSort = (s, key) => ({key, up: s && s.key === key ? !s.up : true});
 const mark = (th, s, key) => { if (s && s.key === key) th.setAttribute("aria-sort", s.up ? "ascending" : "descending"); else th.removeAttribute("aria-sort"); };
-$("filter").oninput = $("state").onchange = () => { limit = batch; if (data) members(data); };
-$("group").onchange = () => { if (data) map(data); };
+$("filter").oninput = $("state").onchange = () => { limit = batch; save("filter", "state"); if (data) members(data); };
+$("group").onchange = () => { save("group"); if (data) map(data); };
 $("table").onscroll = e => {
   const t = e.target;
   if (limit < matching && t.scrollTop + 2 * t.clientHeight > t.scrollHeight) { limit += batch; members(data); }

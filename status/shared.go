@@ -75,14 +75,15 @@ func entryRows(node *cluster.Node) []entryRow {
 	return rows
 }
 
-// written returns the time that the version of an entry stands for. The versions
-// of default values are below those of all times, so that they lose.
+// written returns the time that the version of an entry stands for, in the node's
+// time zone like all times on the page. The versions of default values are
+// below those of all times, so that they lose.
 func written(version uint64) string {
-	at := time.UnixMicro(int64(version)).UTC()
-	if at.Year() == 1970 {
+	at := time.UnixMicro(int64(version))
+	if at.UTC().Year() == 1970 {
 		return "as a default"
 	}
-	return at.Format("2006-01-02 15:04:05.000 UTC")
+	return at.Format("2006-01-02 15:04:05.000 MST")
 }
 
 // shorten returns the beginning of a value as printable text.

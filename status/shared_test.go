@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
@@ -59,7 +60,7 @@ func TestSharedData(t *testing.T) {
 			rows[1].Writer != "a" || rows[1].Version == 0 || rows[100].Map != "load" || rows[100].Value != "0.5" {
 			t.Errorf("%d entries: %+v", len(rows), rows)
 		}
-		if rows[1].Written != "as a default" || rows[100].Written != "2000-01-01 00:00:00.000 UTC" {
+		if rows[1].Written != "as a default" || rows[100].Written != time.Unix(946684800, 0).Format("2006-01-02 15:04:05.000 MST") {
 			t.Errorf("the value of a lone member was written %q, and its own value %q", rows[1].Written, rows[100].Written)
 		}
 		if strings.ContainsAny(w.Body.String(), "<>\x1b") || strings.Contains(w.Body.String(), "secret") {

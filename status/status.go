@@ -59,9 +59,11 @@ type handler struct {
 //
 // Behind a proxy that changes the path, "?get=json" and "?get=explain&member=b"
 // select the same routes. Durations in the JSON are in microseconds, but in
-// nanoseconds below "stats". /compare asks up to 100 members. For the page and
-// the JSON, the node asks the voters of its KVs, and waits up to 1.5 seconds for
-// one that has just failed.
+// nanoseconds below "stats". All times are in the node's time zone.
+// /compare asks up to 100 members, and its field "agree" is true only if all
+// members have answered and none has failed. For the page and the JSON, the node
+// asks the voters of its KVs, and waits up to 1.5 seconds for one that has just
+// failed.
 //
 // The page filters and groups the members by zone, by tags, and by metadata
 // that is a JSON object or has the form "role=web zone=a". If names collide,

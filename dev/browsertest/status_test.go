@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -105,9 +106,8 @@ func TestPageInBrowser(t *testing.T) {
 	b.press(kb.Escape)
 	b.await("!document.querySelector('dialog').open")
 
-	b.eval("document.querySelector('#compare').click()")
-	b.await("document.querySelector('#views').textContent === 'Yes: 3 members answered, and all see the same 3 members.'")
-	b.awaitText("#asked", " s ago.")
+	b.askUntil("Yes: 3 members answered, and all see the same 3 members.")
+	b.await("$('asked').textContent.endsWith(' s ago.') || !question") // a busy computer may cause a suspicion
 
 	nodes[1].Shutdown()
 	b.await("document.querySelector('#members .dot.dead')")
@@ -188,6 +188,8 @@ func TestPageBehindProxies(t *testing.T) {
 	b.wantNoErrors()
 	b.navigate(strings.Replace(url, "//", "//user:secret@", 1) + "/password?token=1")
 	b.awaitText("#summary", "All 3 members are alive.")
+	b.press("/web")
+	b.await("location.hash === '#filter=web'")
 	b.navigate(url + "/members/healthy")
 	b.await("document.body.innerText.startsWith('not found')")
 	b.navigate(url + "/login")
@@ -408,7 +410,7 @@ func TestPageOfLargeCluster(t *testing.T) {
 		t.Errorf("the page does not say what was dropped: %q", got)
 	}
 	b.eval("document.querySelector('#compare').click()")
-	b.await("document.querySelector('#views').innerText === 'web-1 and web-3 see 60 members.\\nweb-7 sees 58 members, but not web-2 and web-4.\\nNo answer from web-5.'")
+	b.await("document.querySelector('#views').innerText === 'No.\\nweb-1 and web-3 see 60 members.\\nweb-7 sees 58 members, but not web-2 and web-4.\\nNo answer from web-5.'")
 	b.eval("document.querySelector('#members tr').click()")
 	b.await("document.querySelector('#d-facts a').href.match(/^http:..10.0.0.[0-9]+:8080.members.$/)")
 	openInvented(t, b, h, 2000)
@@ -419,7 +421,7 @@ func TestPageOfLargeCluster(t *testing.T) {
 		return
 	}
 	openInvented(t, b, h, 45)
-	b.screenshot("status", 1180, 1108, "light") // docs/img/status.png
+	b.screenshot("status", 1180, 1200, "light") // docs/img/status.png
 	for _, size := range []int{5, 2000} {
 		openInvented(t, b, h, size)
 		for _, scheme := range []string{"light", "dark"} {
@@ -450,6 +452,9 @@ func inventShards(members []map[string]any, movedAt string) map[string]any {
 	for i, shard := range random.Perm(256) {
 		name := serving[i%len(serving)]
 		owners[name] = append(owners[name], shard)
+	}
+	for _, shards := range owners {
+		slices.Sort(shards)
 	}
 	return map[string]any{"name": "jobs", "count": 256, "owners": owners, "running": len(owners["web-1"]), "moves": []map[string]any{
 		{"time": movedAt, "from": "web-10", "to": "web-2", "shards": 3}, {"time": movedAt, "from": "web-10", "to": "web-5", "shards": 2},
