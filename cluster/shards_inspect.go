@@ -24,8 +24,8 @@ type ShardsInfo struct {
 }
 
 // ShardMove says that shards have gone to another member. A node lists only the
-// moves since it has joined, and those between other members up to five probe
-// intervals late. It may list moves in quick succession as one.
+// moves since it has joined, and may list those in quick succession as one. A
+// failover in which it takes no shard appears ten probe intervals late.
 type ShardMove struct {
 	Time     time.Time
 	From, To string // "" for no member

@@ -147,9 +147,8 @@ func TestMovesAfterTwoFailures(t *testing.T) {
 		w := startWorkers(t, 5)
 		failed := time.Now()
 		w.kill("n4")
-		time.Sleep(3 * time.Second)
 		w.kill("n3")
-		time.Sleep(20 * time.Second)
+		time.Sleep(25 * time.Second)
 		for _, name := range []string{"n0", "n1", "n2"} {
 			w.wantMoves(name, failed, ">"+name)
 		}

@@ -23,6 +23,10 @@ type Move struct {
 // joins or leaves a cluster of that size.
 const maxMoves = 32
 
+// failureIntervals is the number of probe intervals within which a further failure is
+// usually detected. Until then, it may block the round after an earlier failure.
+const failureIntervals = 10
+
 // holdings is the part of a shards.Machine that a moveLog reads.
 type holdings interface {
 	Assignment() *shards.Assignment
@@ -31,8 +35,10 @@ type holdings interface {
 	Waiting() shards.Set
 }
 
-// moveLog lists a move when there is evidence of it. It skips the assignments in
-// between. Its user has the lock.
+// moveLog lists the moves to an assignment once it has been carried out, and skips the
+// assignments in between. A start of shards here proves that. Without one, an
+// assignment counts if no shard waits here, and no failure can have prevented it.
+// Its user has the lock.
 type moveLog struct {
 	self     string
 	interval time.Duration // the probe interval
@@ -41,46 +47,38 @@ type moveLog struct {
 	owners    []string // of each shard, after the moves
 	hasBegun  bool     // "" in owners means no owner, instead of an unknown one
 	isCurrent bool     // owners equals the assignment
+	reviews   int      // the probe intervals since the start, up to SettleIntervals
 
-	assignedAt time.Time            // when the assignment has changed
-	startedAt  time.Time            // when shards have last started here; zero unless under this assignment
-	askedAt    map[string]time.Time // when each member has last asked for a report; only recent ones
-	reviews    int                  // the probe intervals since the start, up to SettleIntervals
+	// These describe the latest assignment.
+	assignedAt    time.Time
+	hasLostMember bool      // it follows the failure or leave of an owner
+	startedAt     time.Time // when shards have last started here under it, or zero
 }
 
 func newMoveLog(opts shards.Options) moveLog {
-	return moveLog{self: opts.Self, interval: opts.ProbeInterval, owners: make([]string, opts.Count), askedAt: make(map[string]time.Time)}
+	return moveLog{self: opts.Self, interval: opts.ProbeInterval, owners: make([]string, opts.Count)}
 }
 
-// noteAssignment is called when the assignment has changed.
-func (l *moveLog) noteAssignment(before *shards.Assignment, h holdings) {
-	// An observer need not doubt an assignment whose members have all outlived it.
-	isGone := func(name string) bool {
-		_, found := slices.BinarySearch(h.Assignment().Members, name)
-		return !found
-	}
-	if l.hasBegun && !l.isCurrent && time.Since(l.assignedAt) >= l.interval &&
-		!slices.Contains(before.Members, l.self) && !slices.ContainsFunc(before.Members, isGone) {
-		l.record(before, h.Running(), l.assignedAt, everyone)
+// noteAssignment is called when a view has replaced the assignment. wasWaiting means
+// that shards have waited here until then.
+func (l *moveLog) noteAssignment(before *shards.Assignment, wasWaiting bool, v *View, h holdings) {
+	l.hasLostMember = slices.ContainsFunc(before.Members, func(name string) bool { return v.find(name) == nil })
+	if l.hasBegun && !l.isCurrent && !l.hasLostMember && !wasWaiting && time.Since(l.assignedAt) >= l.interval {
+		l.record(before, h.Running(), l.assignedAt)
 	}
 	l.assignedAt, l.startedAt, l.isCurrent = time.Now(), time.Time{}, false
-	// Another member may have got the news earlier.
-	maps.DeleteFunc(l.askedAt, func(_ string, at time.Time) bool { return time.Since(at) > l.interval })
 }
 
-// noteMessage learns from a member that takes shards, or still has some. Only
-// reports tell a new or returning member where its shards come from.
+// noteMessage learns from a report where the shards of a new or returning member come
+// from.
 func (l *moveLog) noteMessage(msg *shards.Message, h holdings) {
-	switch msg.Kind {
-	case shards.Ask:
-		l.askedAt[msg.From] = time.Now()
-	case shards.Report:
-		unstarted := h.Unstarted()
-		for shard := range msg.Shards.All {
-			if shard < len(l.owners) && (!l.hasBegun || unstarted.Has(shard)) {
-				l.owners[shard] = msg.From
-				l.isCurrent = false
-			}
+	if msg.Kind != shards.Report {
+		return
+	}
+	unstarted := h.Unstarted()
+	for shard := range msg.Shards.All {
+		if shard < len(l.owners) && (!l.hasBegun || unstarted.Has(shard)) {
+			l.owners[shard], l.isCurrent = msg.From, false
 		}
 	}
 }
@@ -100,29 +98,33 @@ func (l *moveLog) review(h holdings) {
 	l.update(h)
 }
 
-// update appends the moves for which there is evidence by now.
+// update appends the moves to the current assignment, if it counts by now.
 func (l *moveLog) update(h holdings) {
-	if l.isCurrent {
-		return
-	}
-	age := time.Since(l.assignedAt)
-	knowsCluster := l.hasBegun || l.reviews == shards.SettleIntervals && len(h.Assignment().Owners) > 0
 	switch {
+	case l.isCurrent:
 	case !l.startedAt.IsZero():
-		l.record(h.Assignment(), h.Running(), l.startedAt, everyone)
-	case knowsCluster && age >= l.interval && h.Waiting().Empty():
-		// A member that gains shards asks all participants. Nobody asks an
-		// observer, which can only see that the assignment lasts.
-		hasLasted := age >= shards.SettleIntervals*l.interval
-		l.record(h.Assignment(), h.Running(), l.assignedAt, func(to string) bool { return hasLasted || !l.askedAt[to].IsZero() })
+		l.record(h.Assignment(), h.Running(), l.startedAt)
+	case l.isPresumed(h.Assignment()) && h.Waiting().Empty():
+		l.record(h.Assignment(), h.Running(), l.assignedAt)
 	}
 }
 
-func everyone(string) bool { return true }
+// isPresumed reports whether the other members have probably carried out the current
+// assignment.
+func (l *moveLog) isPresumed(a *shards.Assignment) bool {
+	knowsCluster := l.hasBegun || l.reviews == shards.SettleIntervals && len(a.Owners) > 0
+	switch age := time.Since(l.assignedAt); {
+	case !knowsCluster:
+		return false
+	case l.hasLostMember:
+		return age >= failureIntervals*l.interval
+	default: // when a partition heals, the members return one by one
+		return age >= l.interval || !slices.Contains(a.Members, l.self)
+	}
+}
 
-// record appends the differences between owners and an assignment. hasTaken says
-// whether another member has taken the shards that are assigned to it.
-func (l *moveLog) record(a *shards.Assignment, running shards.Set, at time.Time, hasTaken func(member string) bool) {
+// record appends the differences between owners and an assignment.
+func (l *moveLog) record(a *shards.Assignment, running shards.Set, at time.Time) {
 	moved := make(map[[2]string]int)
 	l.isCurrent = true
 	l.owners = append(l.owners, make([]string, max(0, len(a.Owners)-len(l.owners)))...) // most members may have a higher count
@@ -133,8 +135,6 @@ func (l *moveLog) record(a *shards.Assignment, running shards.Set, at time.Time,
 			l.isCurrent = false
 		case from == "" && to != l.self && !l.hasBegun: // it may have run there for long
 			l.owners[shard] = to
-		case to != "" && to != l.self && !hasTaken(to):
-			l.isCurrent = false
 		default:
 			moved[[2]string{from, to}]++
 			l.owners[shard] = to
