@@ -66,7 +66,7 @@ func (a voterAnswer) stateIn(s *kvStore) string {
 	case a.err != nil:
 		return "no answer"
 	case !isOpen:
-		return "KV not open"
+		return admin.NotOpen
 	case !slices.Equal(vote.Voters, s.opts.Voters):
 		return "other voters"
 	default:

@@ -35,8 +35,11 @@ type Vote struct {
 	State  string   // Ready, or a few words on what it lacks
 }
 
-// Ready is the state of a voter that has the data, stores changes and takes keys.
-const Ready = "ready"
+// These are the states of a voter that decide about restarts.
+const (
+	Ready   = "ready"       // it has the data, stores changes and takes keys
+	NotOpen = "KV not open" // it runs without the KV, as during a deploy that adds one
+)
 
 // KVVoters describes the voters of a KV.
 type KVVoters struct {
@@ -52,13 +55,16 @@ type Voter struct {
 }
 
 // RestartObstacle says why a restart of a voter might stop the KV, or returns "". The
-// other voters that are ready must be a majority, and reach each other without a relay.
+// other voters that are ready must be a majority, and reach each other without a relay,
+// unless the voter has no part in the KV yet.
 func (k KVVoters) RestartObstacle(voter string) string {
 	var all majority.Voters
 	var ready []Voter
 	var lacking []string
 	for _, v := range k.Voters {
 		switch all = append(all, v.Name); {
+		case v.Name == voter && v.State == NotOpen:
+			return ""
 		case v.Name == voter:
 		case v.State == Ready:
 			ready = append(ready, v)

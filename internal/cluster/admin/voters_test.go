@@ -6,12 +6,13 @@ import (
 )
 
 func TestRestartNeedsReadyMajorityOfOthers(t *testing.T) {
-	for states, want := range map[string]string{ // of a, b and so on: + is ready
+	for states, want := range map[string]string{ // of a, b and so on: + is ready, and 0 has not opened the KV
 		"+": "", "++": "", "+++": "abc", "++-": "c", "+--": "", "++++": "abcd", "+++-": "d", "++++-": "abcde", "+++--": "de",
+		"-00": "bc", "++0": "c",
 	} {
 		var k KVVoters
 		for i, state := range strings.Split(states, "") {
-			k.Voters = append(k.Voters, Voter{string(rune('a' + i)), strings.Replace(state, "+", Ready, 1), strings.Split("abcde", "")})
+			k.Voters = append(k.Voters, Voter{string(rune('a' + i)), strings.NewReplacer("+", Ready, "0", NotOpen).Replace(state), strings.Split("abcde", "")})
 		}
 		got := ""
 		for _, v := range k.Voters {

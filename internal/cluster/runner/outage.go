@@ -1,6 +1,6 @@
 package runner
 
-// This file says why the calls of a KV fail.
+// This file says why the calls of a KV fail, or would after one more failure.
 
 import (
 	"cmp"
@@ -95,4 +95,27 @@ func (m *monitor) outageProblem(s situation) string {
 		return ""
 	}
 	return "calls fail, because " + reason
+}
+
+// absenceProblem names the voters of a KV that have been no members for long, or returns
+// "". A misspelled name shows in nothing else while the other voters are a majority.
+func (m *monitor) absenceProblem(s situation) string {
+	if _, isKV := s.voters.subject().KV(); !isKV {
+		return ""
+	}
+	var missing []string
+	earlier := m.absences
+	m.absences = make(map[string]int)
+	for _, name := range s.voters.names {
+		if s.view.find(name) == nil {
+			m.absences[name] = earlier[name] + 1
+		}
+		if m.absences[name] >= absentIntervals {
+			missing = append(missing, name)
+		}
+	}
+	if len(missing) == 0 || s.voters.tooFew(s.view) != "" { // that is no_quorum
+		return ""
+	}
+	return "it survives fewer failures, because these voters are no members: " + someNames(missing) + ". Start them, or correct their names"
 }

@@ -5,6 +5,7 @@ package kvtest
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,3 +100,23 @@ func TestVotersWithoutKVStopDeploy(t *testing.T) {
 		}
 	})
 }
+
+// The third voter first restarts slowly, and then under a wrong name.
+func TestMissingVoterIsWarning(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		a, _, c := f.startVoters(cluster.Options{})
+		want(t, c.node.Close(), nil)
+		time.Sleep(50 * time.Second)
+		if problems := a.node.Memberlist().Problems(); slices.ContainsFunc(problems, isWarning) {
+			t.Errorf("during a restart, the problems are %v", problems)
+		}
+		f.start(f.counting("C", cluster.Options{}, withVoters).node)
+		time.Sleep(15 * time.Second)
+		problems := slices.DeleteFunc(a.node.Memberlist().Problems(), func(p memberlist.Problem) bool { return !isWarning(p) })
+		if len(problems) != 1 || problems[0].Code != memberlist.CodeShardsDiffer || !strings.Contains(problems[0].Text, `no members: "c"`) {
+			t.Errorf("the problems are %v", problems)
+		}
+	})
+}
+
+func isWarning(p memberlist.Problem) bool { return p.Severity != memberlist.SeverityInfo }

@@ -59,12 +59,12 @@ func TestSingleProcessCountsItsRuns(t *testing.T) {
 		for want := 1; want <= 2; want++ {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			if runs, err := countRun(ctx, network.LANConfig("b")); runs != want || err != nil {
+			if runs, err := countRun(ctx, network.LANConfig("a")); runs != want || err != nil {
 				t.Fatalf("run %d returns %d, %v", want, runs, err)
 			}
 		}
 		var stats *cluster.KV[int]
-		for i, dir := range []string{"data-a", "data", "data-c"} {
+		for i, dir := range []string{"data", "data-b", "data-c"} {
 			node := cluster.New(network.LANConfig(names[i]), cluster.Options{Seeds: discover.Static(network.Addr("a"), network.Addr("b")), Dir: dir})
 			defer node.Close()
 			stats = cluster.OpenKV[int](node, "stats", cluster.KVOptions{Voters: names})
