@@ -6,9 +6,16 @@ package replica
 //   - Direct: a change takes the route if the core accepts it, and is not gossiped.
 //     Without it, frequent changes wait 10 to 30 ms (cluster.TestChangesTakeOneHop).
 //
+//   - Size: a packet of the route has no longer message than gossip would put into it.
+//     Without it, a path with an MTU of 1,280 loses each value of about 1.2 kB
+//     (replica.TestLongPacketsAvoidRoute).
+//
 //   - Second copy: a little later, each member sends what was new to it to its successors
 //     on a ring. Without it, a member whose packet is lost waits for a comparison
 //     (replica.TestSecondCopyReplacesLostPacket).
+//
+//   - Lost for many: a second copy that was new goes on at once. Without it, changes that
+//     all members have missed wait at each of them (replica.TestLostChangesDoNotCrawl).
 //
 //   - Frequent changes: more than gossip would carry take the route only if all members
 //     have it, and most have the space. Without it, the others gossip them until their
@@ -29,10 +36,8 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/spread"
 )
 
-// Direct is the core's direct route. Its methods must not call the Member.
+// Direct is the core's direct route. It must not call the Member.
 type Direct interface {
-	// MaxMessage returns the length of the longest message that Offer may accept.
-	MaxMessage() int
 	// Offer reports whether the route sends a message to all members, who pass it to
 	// ReceiveDirect. It then keeps the message.
 	Offer(msg []byte) bool
@@ -69,7 +74,7 @@ func (m *Member) sendDirectly(sp *Space, item spread.Item, mayGossip bool) bool 
 	}
 	isSent := (mayGossip || m.takesFrequentChanges(sp)) && m.offer(sp, item)
 	if sp.Kind == Topic {
-		sp.row.Add(m.now, item, isSent, m.Direct.MaxMessage())
+		sp.row.Add(m.now, item, isSent, m.MaxBroadcast)
 	}
 	if isSent {
 		m.copies.Add(m.now, item)
@@ -84,7 +89,7 @@ func (m *Member) takesFrequentChanges(sp *Space) bool {
 
 // offer encodes a change, and reports whether the route accepts it.
 func (m *Member) offer(sp *Space, item spread.Item) bool {
-	room := m.Direct.MaxMessage() - item.Length()
+	room := m.MaxBroadcast - item.Length()
 	if room < 0 {
 		return false
 	}
@@ -111,33 +116,38 @@ func (m *Member) ReceiveDirect(t Time, msg []byte) error {
 }
 
 // receiveCopies handles second copies from a stream. One that is new has been lost on the
-// way to this member, and perhaps to others.
+// way to this member, and perhaps to others. It goes on along the ring at once, up to the
+// first member that has it. Gossip needs fewer hops, but has room only for a few.
 func (m *Member) receiveCopies(msg *format.Message) error {
-	return msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
+	var lost format.Entries
+	err := msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
 		if item := (spread.Item{Space: space, Entry: e}); m.mergeNews(item) {
-			m.passOnLost(item)
+			lost.Add(space, e, m.now)
+			if m.hasRoomInGossip(item) {
+				m.enqueue(item)
+			}
 		}
 	})
+	if successors := m.currentRing().successors; lost.Len() > 0 && len(successors) > 0 {
+		m.streamCopies(successors[0], lost)
+	}
+	return err
 }
 
-// passOnLost gossips a change that has not arrived on the direct route, unless many have
-// not. Those go along the ring.
-func (m *Member) passOnLost(item spread.Item) {
-	if item.Length() <= m.MaxBroadcast && m.gossip.Size() < maxRepairGossip {
-		m.enqueue(item)
-	} else {
-		m.copies.Add(m.now, item)
-	}
+// hasRoomInGossip reports whether a change that has not arrived on the direct route may
+// be gossiped.
+func (m *Member) hasRoomInGossip(item spread.Item) bool {
+	return item.Length() <= m.MaxBroadcast && m.gossip.Size() < maxRepairGossip
 }
 
 // forwardPushed passes on an entry that a Sync has brought before its broadcast. With the
 // direct route, there may be more of those than gossip can carry.
 func (m *Member) forwardPushed(sp *Space, e *entries.Entry) {
-	switch {
-	case m.Direct == nil:
+	switch item := (spread.Item{Space: sp.Ref, Entry: e}); {
+	case m.Direct == nil, m.hasRoomInGossip(item):
 		m.forward(sp, e)
 	case m.comparer().MaySend(e):
-		m.passOnLost(spread.Item{Space: sp.Ref, Entry: e})
+		m.copies.Add(m.now, item)
 	}
 }
 
@@ -162,9 +172,14 @@ func (m *Member) tickCopies() {
 				m.send(format.Message{Kind: format.Broadcast, Route: to, Entries: list})
 				continue
 			}
-			m.send(format.SecondCopies(p.Name, list))
-			markCopies(m.out.Messages[len(m.out.Messages)-1:], Burst{})
+			m.streamCopies(p, list)
 			break
 		}
 	}
+}
+
+// streamCopies sends second copies to a member over a stream.
+func (m *Member) streamCopies(to *peers.Peer, list format.Entries) {
+	m.send(format.SecondCopies(to.Name, list))
+	markCopies(m.out.Messages[len(m.out.Messages)-1:], Burst{})
 }

@@ -16,8 +16,6 @@ import (
 // route is a Direct that keeps all messages for the test to deliver.
 type route struct{ msgs [][]byte }
 
-func (r *route) MaxMessage() int { return 1370 }
-
 func (r *route) Offer(msg []byte) bool {
 	r.msgs = append(r.msgs, msg)
 	return true
@@ -54,7 +52,7 @@ func TestSecondCopyReplacesLostPacket(t *testing.T) {
 		name        string
 		keys, bytes int
 		kind        format.Kind
-	}{{"few", 1, 10, format.Broadcast}, {"many", 500, 10, format.Burst}, {"too large for gossip", 1, 1000, format.Burst}} {
+	}{{"few", 1, 10, format.Broadcast}, {"many", 500, 10, format.Burst}} {
 		t.Run(c.name, func(t *testing.T) {
 			g, r := newDirectGroup(t, 6, Map)
 			value := strings.Repeat("v", c.bytes)
@@ -67,6 +65,32 @@ func TestSecondCopyReplacesLostPacket(t *testing.T) {
 				t.Errorf("%d changes have taken the route, and the bytes by kind are %v", len(r.msgs), g.bytes)
 			}
 		})
+	}
+}
+
+// All packets are lost, those of gossip too.
+func TestLostChangesDoNotCrawl(t *testing.T) {
+	g, _ := newDirectGroup(t, 12, Map)
+	g.lose = func(_, _ int, msg []byte) bool { return format.Kind(msg[len(Prefix)]) != format.Burst }
+	g.fill(0, 120, strings.Repeat("v", 300))
+	g.run(spread.CopyDelay + 20*time.Millisecond)
+	g.wantEqual()
+}
+
+// A topic's packet also has the messages just before its own.
+func TestLongPacketsAvoidRoute(t *testing.T) {
+	for _, size := range []int{600, 1250} {
+		g, r := newDirectGroup(t, 3, Topic)
+		for range 5 {
+			_, err := g.members[0].Publish(g.time(0), g.spaces[0], strings.Repeat("v", size))
+			g.must(err)
+			g.run(100 * time.Millisecond)
+		}
+		for _, msg := range r.msgs {
+			if len(msg) > 1200 {
+				t.Fatalf("with values of %d bytes, the route gets a message of %d", size, len(msg))
+			}
+		}
 	}
 }
 

@@ -49,10 +49,6 @@ func (l *Loop) NewDirect(o Options, d DirectOptions) *Direct {
 	return &Direct{DirectOptions: d, loop: l, wake: make(chan struct{}, 1), machine: direct.New(limits)}
 }
 
-// MaxMessage returns the length of the longest message that Offer may accept. d must not
-// be nil.
-func (d *Direct) MaxMessage() int { return d.Longest }
-
 // Offer reports whether the route sends a write of this node. msg must then not be
 // modified any more.
 func (d *Direct) Offer(msg []byte) bool {
