@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"math/bits"
 	"sync/atomic"
 	"time"
 
@@ -93,10 +94,18 @@ func (c core) Receiving() time.Duration { return c.m.streams.StreamSlots.Receivi
 // be that of a failed member.
 const ackSilence = 3
 
+// A node is far from other members if minSlowAcks of its last 32 direct acks have
+// taken slowAck. Fewer may be those of a busy host.
+const (
+	slowAck     = 20 * time.Millisecond
+	minSlowAcks = 3
+)
+
 // probeResults has the results of the latest probes of a node.
 type probeResults struct {
-	ackedAt atomic.Int64 // time from Memberlist.started to the latest direct ack
-	failed  atomic.Bool  // the latest probe got no answer
+	ackedAt atomic.Int64  // time from Memberlist.started to the latest direct ack
+	failed  atomic.Bool   // the latest probe got no answer
+	slow    atomic.Uint32 // a bit for each of the latest direct acks, set if it has taken slowAck
 }
 
 // note records an event of kind swim.ProbeDone.
@@ -104,6 +113,11 @@ func (p *probeResults) note(e *swim.Event, uptime time.Duration) {
 	p.failed.Store(!e.OK)
 	if e.Direct {
 		p.ackedAt.Store(int64(uptime))
+		slow := p.slow.Load() << 1
+		if e.RTT >= slowAck {
+			slow |= 1
+		}
+		p.slow.Store(slow)
 	}
 }
 
@@ -114,6 +128,7 @@ func (c core) Contact() extension.Contact {
 		GotPacket:   c.m.packets.HasReceived(),
 		PacketsFail: sinceAck/ackSilence > cmp.Or(c.m.conf.ProbeInterval, time.Second),
 		ProbeFailed: c.m.probes.failed.Load(),
+		AcksAreSlow: bits.OnesCount32(c.m.probes.slow.Load()) >= minSlowAcks,
 	}
 }
 

@@ -33,15 +33,15 @@ func TestChangesTakeOneHop(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		for i := 1; i <= 200; i++ {
-			key := fmt.Sprint("key", i)
-			if err := errors.Join(maps[0].Put(key, i), memberMaps[1].Set(i), topics[2].Publish(i)); err != nil {
+			key, owner := fmt.Sprint("key", i), i%len(c.nodes) // a single owner's value would be a hot key
+			if err := errors.Join(maps[0].Put(key, i), memberMaps[owner].Set(i), topics[2].Publish(i)); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(hop)
 			synctest.Wait()
 			for j := range c.nodes {
 				value, _ := maps[j].Get(key)
-				own, _ := memberMaps[j].Get("n1")
+				own, _ := memberMaps[j].Get(fmt.Sprint("n", owner))
 				if value != i || own != i || received.Load() != int64(i*len(c.nodes)) {
 					t.Fatalf("one hop after write %d, n%d has %d in the map and %d in the member map, and all have had %d messages", i, j, value, own, received.Load())
 				}

@@ -26,7 +26,7 @@ type EventKind uint8
 const (
 	Changed      EventKind = iota // the entry of Key has changed
 	Shown                         // the value that the application sees has changed
-	Published                     // After is a change of this member that the others must receive
+	Published                     // After is a change of this member that the others must receive; it replaces Before
 	Revived                       // After is a tombstone or a promoted default that others lack, since they have sent an older entry
 	Arriving                      // After is a new message of another member, which is shown next
 	NoRoom                        // a received entry was refused because the store is full

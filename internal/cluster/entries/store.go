@@ -70,13 +70,13 @@ func (s *Store) Next() time.Duration {
 
 // publish stores a change that the others must receive.
 func (s *Store) publish(m *Map, e *Entry) {
-	s.Set(m, e)
-	s.report(Event{Kind: Published, Map: m, Key: e.Key, After: e})
+	old := s.Set(m, e)
+	s.report(Event{Kind: Published, Map: m, Key: e.Key, Before: old, After: e})
 }
 
 // Set stores an entry in the place of that with the same key, even if that one
-// is newer.
-func (s *Store) Set(m *Map, e *Entry) {
+// is newer. It returns the replaced entry, or nil.
+func (s *Store) Set(m *Map, e *Entry) (old *Entry) {
 	if s.isReplacedBy(m, m.floor, e) { // other copies with this floor would not take it
 		e.TTL = ShortTTL
 	}
@@ -84,7 +84,7 @@ func (s *Store) Set(m *Map, e *Entry) {
 	if !e.Expired {
 		e.Hash = e.ComputeHash(keyHash)
 	}
-	old := m.table.put(keyHash, e)
+	old = m.table.put(keyHash, e)
 	if old != nil {
 		e.Key = old.Key // the index has this string, so a second one would take further memory
 		e.Covers = e.Covers || old.outlives(e)
@@ -92,6 +92,7 @@ func (s *Store) Set(m *Map, e *Entry) {
 	}
 	s.retain(m, e)
 	s.reportStored(m, e.Key, old, e)
+	return old
 }
 
 // Remove removes an entry without leaving a tombstone.

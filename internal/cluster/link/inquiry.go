@@ -166,6 +166,9 @@ func (l *Link) packetsPass(p *peer) bool {
 // GetsPackets returns false while all members answer this node only over streams.
 func (l *Link) GetsPackets() bool { return !onlyStreamsWork(l.Contact()) }
 
+// IsFar returns true if many members are in another region.
+func (l *Link) IsFar() bool { return l.Contact().AcksAreSlow }
+
 func onlyStreamsWork(own extension.Contact) bool { return own.PacketsFail && !own.ProbeFailed }
 
 // watchProgress is called before a stream begins. l.mu is held.

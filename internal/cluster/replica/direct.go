@@ -4,7 +4,8 @@ package replica
 // Each rule says what users would lose without it, and names the test that shows the loss.
 //
 //   - Direct: a change takes the route if the core accepts it, and is not gossiped.
-//     Without it, frequent changes wait 10 to 30 ms (cluster.TestChangesTakeOneHop).
+//     Without it, a small change takes several hops over streams
+//     (cluster.TestChangesTakeOneHop).
 //
 //   - Size: a packet of the route has no longer message than gossip would put into it.
 //     Without it, a path with an MTU of 1,280 loses each value of about 1.2 kB

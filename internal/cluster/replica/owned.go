@@ -17,12 +17,12 @@ import (
 func (sp *Space) SetOwned(voters []string) { sp.HasOwners, sp.voters = true, voters }
 
 // spreadOwned is spread for a map with owners. A push brings a large entry only to a
-// majority.
+// majority. Nobody waits for the tree, so the changes share its messages.
 func (m *Member) spreadOwned(sp *Space, e *entries.Entry) {
 	getsNoPush := func(p *peers.Peer) bool { return p.MayHave(sp.ID) && !slices.Contains(sp.voters, p.Name) }
 	item := spread.Item{Space: sp.Ref, Entry: e}
 	if m.hasAudience(sp) && item.Length() > m.MaxBroadcast || slices.ContainsFunc(m.roster.Sharing, getsNoPush) {
 		sp.Burst.Extend(m.now)
-		m.burst.Add(m.now, item)
+		m.burst.AddLazily(m.now, item)
 	}
 }

@@ -9,33 +9,62 @@ import (
 )
 
 const (
-	// Every burstInterval, a member sends up to burstPortion bytes of changes.
-	// That is 50 MiB per second, which leaves a link of 1 Gbit/s room for other
-	// traffic.
+	// A member sends up to burstPortion bytes of changes at once, and then pauses
+	// for their share of burstInterval. That is 50 MiB per second, which leaves a
+	// link of 1 Gbit/s room for other traffic.
 	burstInterval = 20 * time.Millisecond
 	burstPortion  = 1 << 20
-	// While earlier messages wait to be sent, a member sends a portion only
-	// every slowBurstInterval, because fewer and longer messages are cheaper.
-	// Above maxBacklog bytes, it sends none. That is eight portions, and
-	// leaves room in the link for the answers of comparisons.
+
+	// Each portion costs system calls on all members. So a member that makes more
+	// than busyRate changes per second lets them wait for others. Up to
+	// that rate, the tree sends fewer bytes between zones than gossip would.
+	busyRate = 140
+	// The changes of a busy member wait until busyPause after the latest portion.
+	// Those of up to shortLength bytes wait for burstInterval, because the headers
+	// and acknowledgements of their messages would otherwise double the traffic.
+	busyPause   = 4 * time.Millisecond
+	shortLength = 400
+
+	// While more than freeBacklog bytes wait to be sent, the link is the limit. A
+	// member then sends a portion only every slowBurstInterval, because fewer and
+	// longer messages are cheaper. Above maxBacklog bytes, it sends none. That is
+	// eight portions, and leaves room in the link for the answers of comparisons.
+	freeBacklog       = 64 << 10
 	slowBurstInterval = 250 * time.Millisecond
 	maxBacklog        = 8 << 20
 )
 
-// Burst holds the changes of this member that are too large or too many for
-// gossip, until they are sent over the Tree. The zero value is empty.
+// Burst holds the changes of this member until they are sent over the Tree. That is at
+// once, unless there are many or the link is busy. The zero value is empty.
 type Burst struct {
 	pending []Item        // oldest first
 	size    int           // memory of the pending entries in bytes
 	kept    int           // the lowest size since replaced entries were removed
 	sendAt  time.Duration // valid while there are pending ones
-	sentAt  time.Duration
+	sentAt  time.Duration // of the latest portion
+	freeAt  time.Duration // no portion is sent before
+	changes pace          // for busyRate
 }
 
-// Add appends a change. Entries that were replaced while they waited are
-// removed whenever the size has grown by a quarter.
+// Add appends a change.
 func (b *Burst) Add(now time.Duration, i Item) {
-	b.sendAt = min(b.Next(), max(now, b.sentAt+burstInterval))
+	switch isBusy := b.changes.note(now, busyRate); {
+	case !isBusy:
+		b.add(now, i)
+	case i.Length() > shortLength:
+		b.add(max(now, b.sentAt+busyPause), i)
+	default:
+		b.AddLazily(now, i)
+	}
+}
+
+// AddLazily appends a change that may wait until burstInterval after the latest portion.
+func (b *Burst) AddLazily(now time.Duration, i Item) { b.add(max(now, b.sentAt+burstInterval), i) }
+
+// add appends a change that is due at a time. Entries that were replaced while they
+// waited are removed whenever the size has grown by a quarter.
+func (b *Burst) add(due time.Duration, i Item) {
+	b.sendAt = min(b.Next(), max(due, b.freeAt))
 	if b.size > b.kept+b.kept/4+format.MaxBatch {
 		b.removeReplaced()
 	}
@@ -71,22 +100,26 @@ type Batch struct {
 // Take removes and returns the next portion. backlog is the size of the earlier
 // ones that still wait for their streams, unless their member is slow or silent.
 func (b *Burst) Take(now time.Duration, backlog int64) (portion []Batch) {
-	b.sendAt = now + burstInterval
-	if backlog > maxBacklog || backlog > 0 && now-b.sentAt < slowBurstInterval {
+	if waited := now - b.sentAt; backlog > maxBacklog || backlog > freeBacklog && waited < slowBurstInterval {
+		b.pauseUntil(now + min(max(waited/2, time.Millisecond), burstInterval)) // a fast link has room again soon
 		return nil
 	}
-	for size := 0; len(b.pending) > 0 && size < burstPortion; {
+	size := 0
+	for len(b.pending) > 0 && size < burstPortion {
 		if batch := b.nextBatch(now); len(batch.Items) > 0 {
 			portion = append(portion, batch)
 			size += batch.Encoded.Len()
 		}
 	}
 	b.sentAt = now
+	b.pauseUntil(now + burstInterval*time.Duration(min(size, burstPortion))/burstPortion)
 	if len(b.pending) == 0 {
 		b.pending = nil
 	}
 	return portion
 }
+
+func (b *Burst) pauseUntil(at time.Duration) { b.sendAt, b.freeAt = at, at }
 
 // nextBatch removes about format.MaxBatch bytes of changes from the pending
 // ones.

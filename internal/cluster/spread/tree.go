@@ -115,6 +115,19 @@ func (t *Tree) divide(burst format.Message, n int) (msgs []format.Message) {
 	return msgs
 }
 
+// WithReceiver returns the range of a burst, extended by the burst's receiver. That
+// member borders on the range: at its beginning, or after Bypass at its end.
+func WithReceiver(r format.Range, zone, name string) format.Range {
+	at := position(zone, name)
+	if r.Before == at {
+		r.Before += "\x00"
+	}
+	if last := len(at) - 1; r.After == at { // no name in UTF-8 is between the new limit and the receiver
+		r.After = at[:last] + string([]byte{at[last] - 1, 0xff})
+	}
+	return r
+}
+
 // Within returns the receivers whose positions are in a range. The result must
 // not be modified.
 func (t *Tree) Within(r format.Range) []Receiver {

@@ -2,6 +2,7 @@ package spread
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/memberlist/memberlist/internal/cluster/format"
@@ -57,5 +58,24 @@ func TestRangeWithSlowEndsIsNotBypassed(t *testing.T) {
 	burst := tree.Begin(format.Entries{}, nil)[0]
 	if detours := tree.Bypass(&burst, func(name string) bool { return name <= "c" }); detours != nil {
 		t.Errorf("the burst is also sent to %s", detours[0].To)
+	}
+}
+
+func TestRangeWithReceiverHasNoFurtherMember(t *testing.T) {
+	var others []Receiver
+	for _, name := range []string{"m1", "m10", "m100", "m11", "m2", "m20", "m3"} {
+		others = append(others, Receiver{Name: name, Announcement: new(format.Announcement)})
+	}
+	tree := NewTree("m0", "", others)
+	for _, burst := range tree.Begin(format.Entries{}, nil) {
+		bypassed := burst
+		bypassed.Range.Before = burst.Range.After
+		for _, msg := range append(tree.Bypass(&burst, func(string) bool { return false }), burst, bypassed) {
+			got := tree.Within(WithReceiver(msg.Range, "", msg.To))
+			isReceiver := func(r Receiver) bool { return r.Name == msg.To }
+			if len(got) != len(tree.Within(msg.Range))+1 || !slices.ContainsFunc(got, isReceiver) {
+				t.Errorf("the range from %q to %q with %s is %v", msg.Range.After, msg.Range.Before, msg.To, got)
+			}
+		}
 	}
 }

@@ -66,4 +66,5 @@ type Contact struct {
 	GotPacket   bool // a packet has arrived since the start
 	PacketsFail bool // the recent probes got no direct ack
 	ProbeFailed bool // the latest probe got no answer on any path
+	AcksAreSlow bool // several recent acks have taken as long as between regions
 }
