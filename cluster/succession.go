@@ -284,6 +284,12 @@ func (n shardsHost) AwaitsNewest(name string) (waits bool) {
 	return waits
 }
 
+// AwaitsSeeds implements runner.Succession.
+func (n shardsHost) AwaitsSeeds(name string) bool {
+	h, _ := n.serving.successions.holdupOf(name)
+	return len(h.Seeds) > 0
+}
+
 // AwaitNewest implements runner.Succession.
 func (n shardsHost) AwaitNewest(ctx context.Context, name string) bool {
 	s := &n.serving.successions

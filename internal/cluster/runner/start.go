@@ -37,7 +37,7 @@ func (s *Shards) logWait(reason string) {
 }
 
 // AwaitServing waits until all shards admit a query, but only as long as a cold start
-// takes, and only while the voters permit one. If some shards admit it, the others get a
+// takes, and only while the members permit one. If some shards admit it, the others get a
 // probe interval: they are about to start, or wait for a failover.
 func (s *Shards) AwaitServing(ctx context.Context, query string) {
 	interval := s.opts.ProbeInterval
@@ -72,7 +72,7 @@ func (s *Shards) explainWait() {
 }
 
 // awaitMore adds the shards that admit a query to a set, until that has n of them. It
-// returns earlier if ctx ends, or if the voters permit no start.
+// returns earlier if ctx ends, or if the members permit no start.
 func (s *Shards) awaitMore(ctx context.Context, query string, serving shards.Set, n int) shards.Set {
 	for pause := time.Duration(0); serving.Len() < n && s.mayStart(); pause = s.router.nextPause(pause) {
 		select {
@@ -89,7 +89,7 @@ func (s *Shards) awaitMore(ctx context.Context, query string, serving shards.Set
 func (s *Shards) mayStart() bool {
 	s.lockCurrent()
 	defer s.mu.Unlock()
-	return s.voters.tooFew(s.view) == "" && len(s.machine.Conflicts()) == 0
+	return s.voters.tooFew(s.view) == "" && len(s.machine.Conflicts()) == 0 && !s.host.AwaitsSeeds(s.opts.Name)
 }
 
 // surveyOwners returns the shards that admit a query on their owner, or on a member that

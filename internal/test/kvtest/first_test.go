@@ -138,3 +138,11 @@ func TestStartGivesUpOnStuckVoters(t *testing.T) {
 		starting.Wait()
 	})
 }
+
+// In an ordered deploy, the other seeds start only when this one has started.
+func TestStartDoesNotWaitForMissingSeeds(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		a := f.counting("a", onDisk, cluster.KVOptions{AllowSplitBrain: true})
+		wantWithin(t, 10*time.Second+time.Second/2, "the first start", func() { f.start(a.node) })
+	})
+}
