@@ -77,7 +77,7 @@ func (s *Shards) awaitMore(ctx context.Context, query string, serving shards.Set
 	for pause := time.Duration(0); serving.Len() < n && s.mayStart(); pause = s.router.nextPause(pause) {
 		select {
 		case <-time.After(pause):
-			serving = serving.Union(s.router.surveyOwners(ctx, s.table.Load(), query))
+			serving = serving.Union(s.router.surveyOwners(ctx, s.table.Load(), query, pause))
 		case <-ctx.Done():
 			return serving
 		}
@@ -93,8 +93,9 @@ func (s *Shards) mayStart() bool {
 }
 
 // surveyOwners returns the shards that admit a query on their owner, or on a member that
-// it names. t may be nil. The answer of a slow owner is left to the next call.
-func (r *router) surveyOwners(ctx context.Context, t *ownerTable, query string) (serving shards.Set) {
+// it names. t may be nil. The answer of a slow owner is left to the next call, which also
+// takes one that has arrived in the pause before it.
+func (r *router) surveyOwners(ctx context.Context, t *ownerTable, query string, pause time.Duration) (serving shards.Set) {
 	if t == nil {
 		return nil
 	}
@@ -104,7 +105,7 @@ func (r *router) surveyOwners(ctx context.Context, t *ownerTable, query string) 
 	var surveys sync.WaitGroup
 	for i, m := range t.members {
 		if slices.Contains(t.owners, int32(i)) {
-			surveys.Go(func() { answers[i] = r.survey(ctx, surveyID{m.Name, query}, 0) })
+			surveys.Go(func() { answers[i] = r.survey(ctx, surveyID{m.Name, query}, pause) })
 		}
 	}
 	surveys.Wait()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // wantPromptCalls adds to all keys, none of which may wait for its owner.
@@ -144,5 +145,18 @@ func TestStartDoesNotWaitForMissingSeeds(t *testing.T) {
 	run(t, func(t *testing.T, f *fleet) {
 		a := f.counting("a", onDisk, cluster.KVOptions{AllowSplitBrain: true})
 		wantWithin(t, 10*time.Second+time.Second/2, "the first start", func() { f.start(a.node) })
+	})
+}
+
+// The owners' answers arrive during the pauses between two questions.
+func TestStartHearsDistantOwners(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		f.SetAll(memberlisttest.Conditions{Latency: 150 * time.Millisecond})
+		o := cluster.KVOptions{Voters: voters, Lease: 10 * time.Second}
+		var nodes []*cluster.Node
+		for _, name := range []string{"a", "b", "c", "client"} {
+			nodes = append(nodes, f.counting(name, onDisk, o).node)
+		}
+		wantWithin(t, 2*o.Lease+5*time.Second, "the first start", func() { f.start(nodes...) })
 	})
 }
