@@ -139,7 +139,8 @@ func (l *Link) Receive(msg []byte) error {
 	return nil
 }
 
-// forward sends a message of another member.
+// forward sends a message of another member. It ignores this node's own detour: the
+// echoes of a slow member reach all relays, so they may have chosen each other.
 func (l *Link) forward(to string, flags byte, body []byte) error {
 	m := Message{To: to, Need: Need(flags &^ (flagPlain | flagOrdered)), Plain: flags&flagPlain != 0, Ordered: flags&flagOrdered != 0}
 	if len(body) == 0 || body[0] == protocol.KindRelay || m.Need > Spare {
@@ -151,9 +152,10 @@ func (l *Link) forward(to string, flags byte, body []byte) error {
 	if since := time.Now(); !m.Ordered {
 		m.Obsolete = func() bool { return time.Since(since) > maxRelayWait }
 	}
-	if l.Answers(to) && l.memberIs(to, (*peer).isDirect) { // Answers asks a silent member again
+	isAnswering := func(p *peer) bool { return p != nil && p.status == answering }
+	if l.Answers(to) && l.memberIs(to, isAnswering) { // Answers asks a silent member again
 		m.Data = append([]byte(wire.SharedDataPrefix), body...)
-		l.Send(m)
+		l.send(m, false)
 	}
 	return nil
 }

@@ -89,7 +89,10 @@ func (m *Message) size() int64 {
 // Send sends a message, and does not wait for a stream. It returns false if the
 // message takes none. Otherwise its functions are called, possibly before Send
 // returns.
-func (l *Link) Send(m Message) (takesStream bool) {
+func (l *Link) Send(m Message) (takesStream bool) { return l.send(m, true) }
+
+// send implements Send. Without mayRelay, the message takes the direct way.
+func (l *Link) send(m Message, mayRelay bool) (takesStream bool) {
 	if m.Slow != nil && l.memberIs(m.To, (*peer).isBottleneck) {
 		m.Slow()
 		m.Slow = nil
@@ -100,7 +103,7 @@ func (l *Link) Send(m Message) (takesStream bool) {
 		l.mu.Unlock()
 		return m.fail(errGone)
 	}
-	if l.isRelayed(p) {
+	if mayRelay && l.isRelayed(p) {
 		l.askAfter(p, askPause) // renews the echo, or finds that the link works again
 		relay := p.detour.relay
 		l.mu.Unlock()

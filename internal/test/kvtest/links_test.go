@@ -91,3 +91,19 @@ func TestLargeValuesCrossBrokenLink(t *testing.T) {
 		})
 	})
 }
+
+// Before the round trip is known, the client's pings seem lost. So each voter
+// gets its echo, and takes another voter as a relay.
+func TestDistantClientStartsPromptly(t *testing.T) {
+	run(t, func(t *testing.T, f *fleet) {
+		f.startVoters(cluster.Options{})
+		slow := memberlisttest.Conditions{Latency: 200 * time.Millisecond}
+		for _, client := range []string{"x", "y", "z"} {
+			for _, voter := range voters {
+				f.Link(client, voter).Set(slow)
+				f.Link(voter, client).Set(slow)
+			}
+			wantWithin(t, 3*time.Second, "Start", func() { f.start(f.counting(client, cluster.Options{}, withVoters).node) })
+		}
+	})
+}
