@@ -36,7 +36,8 @@ func TestNodesDrawFromTheirSeed(t *testing.T) {
 func TestNetworksHaveFixedSeeds(t *testing.T) {
 	wantPaths(t, "examples/", "memberlisttest")
 	for _, f := range sources(t) {
-		isForUsers := strings.HasPrefix(f.dir, "examples/") || strings.HasSuffix(f.path, "example_test.go")
+		isForUsers := strings.HasPrefix(f.dir, "examples/") || strings.HasSuffix(f.path, "example_test.go") ||
+			strings.HasSuffix(f.path, "_page_test.go")
 		if !f.test || isForUsers || f.dir == "memberlisttest" {
 			continue
 		}

@@ -7,8 +7,8 @@ import (
 )
 
 // Most renewals are spares, which keep a lease through lost packets and stalls. While
-// no request is in progress, the end of a lease fails nothing: the shards start again
-// when the voters answer. So with Options.Quiesces, a voter without requests does
+// no request is in progress, the end of a lease only delays the next one: the shards start
+// again when the voters answer. So with Options.Quiesces, a voter without requests does
 // without most spares:
 //
 //   - It asks only as many voters as a majority needs.
