@@ -8,6 +8,11 @@ package link
 // relay. A member that gets an echo, or the reply, sends all messages for the
 // other end through that relay. This ends when the other end answers directly, or
 // the echoes stop. A relay forwards only over a link that works.
+//
+// Both ends could report that they are not ready instead. But callers inside the
+// process ignore readiness, and no key could move to either end, because a handoff
+// needs the reports of all owners. Only the voters of a KV relay, so other clusters
+// send nothing extra to a member that has failed. See TestBrokenLinkFailsNoCall.
 
 import (
 	"cmp"

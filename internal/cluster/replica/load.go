@@ -9,6 +9,10 @@ package replica
 // Usually each answers that it lacks the space, or sends the few entries with its
 // answer, so a load takes one round trip. If members do not answer, see
 // MissingHolders.
+//
+// The map's first call waits for the load, and not OpenMap. That cannot fail, so it
+// would hand out an empty map while the replicas are unreachable, and Update would
+// reset counters.
 
 import (
 	"maps"

@@ -17,6 +17,10 @@ import (
 // A request or an unconfirmed renewal ends that at once, with time for two further
 // renewals. To the other members, all this looks like lost messages. They remember
 // the lease no longer than otherwise, so no failover takes longer.
+//
+// An idle KV keeps its lease, or its next call would need the reports of all voters,
+// and wait for any that has just failed. One lease for all of a node's KVs would cost
+// less CPU time, but KVs may have different voters, and come and go in deploys.
 
 // activeTime is how long a member sends all renewals after a request or a lost renewal.
 // It is as long as a request usually may take.

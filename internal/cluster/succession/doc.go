@@ -25,6 +25,15 @@
 //	It starts no vacant shard until it has heard of a generation, or a majority
 //	of its seeds are members and know of none.
 //
+// Any second member could be new as well, and waiting for all seeds would let one
+// absent host block a first deploy.
+//
+// Only the shards wait: if Start or readiness did, members that start in order would
+// deadlock. A time limit would only lose the data later, so the shards wait for a lost
+// member until an operator removes it. A member that was killed, or stopped together
+// with all others, waits for nobody. Otherwise each power loss that takes a host would
+// need an operator. Package restarts tests all this with whole nodes.
+//
 // The files are:
 //
 //	standing   what a member has and needs, and how a report changes that

@@ -43,7 +43,9 @@ const (
 
 // Inbox is the queue of everything that the application is told: membership
 // events and the user messages in packets. They are delivered in the order in
-// which they were received.
+// which they were received. hashicorp/memberlist delivers the newest first, which
+// keeps values fresh behind an overloaded NotifyMsg. But bursts arrive much faster
+// here, and in that order, a Serf agent gets far fewer events of a burst.
 //
 // NotifyMsg and the callbacks for events may block. A blocked callback delays
 // everything behind it. A blocked NotifyMsg delays the messages behind it, but
