@@ -74,6 +74,34 @@ func TestFaultsDelayNoSmallChange(t *testing.T) {
 	})
 }
 
+// A change waits for the round trip of its stream's previous batch, and then for its own.
+// Together they exceed HedgeDelay.
+func TestQueuingMessagesAreNotHedged(t *testing.T) {
+	t.Parallel()
+	inZones(t, 0, func(t *testing.T, c *testCluster, maps []*Map[string]) {
+		traffic := func(hop time.Duration) (sent int64) {
+			c.net.Link("n0", "n1").Set(memberlisttest.Conditions{Latency: hop})
+			c.net.Link("n0", "n2").Set(memberlisttest.Conditions{Latency: hop})
+			for _, n := range c.nodes {
+				sent -= n.link.Sent()
+			}
+			for i := range 200 {
+				if err := maps[0].Put(fmt.Sprint(hop, i), strings.Repeat("v", 300)); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+			for _, n := range c.nodes {
+				sent += n.link.Sent()
+			}
+			return sent
+		}
+		if near, far := traffic(time.Millisecond), traffic(16*time.Millisecond); far > near*5/4 {
+			t.Errorf("the changes cost %d bytes with a round trip of 16 ms, and %d with 1 ms", far, near)
+		}
+	})
+}
+
 func TestProbesShowOtherRegions(t *testing.T) {
 	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
